@@ -2,11 +2,15 @@
 
     python -m benchmarks.detection.gate [NAME...] [--minutes M] [--seed 1] [--seeds 1] [--jobs N]
                                         [--clusters N] [--at-once 1] [--checkout DIR] [--beside DIR]
+                                        [--hunt-first MINUTES]
 
 Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and the
 ``functions`` that do the harm. Language models that had not seen the gate wrote them. A patch is applied to a clone
 of the last commit, and the gate runs there for that system. If the system is a directory of benchmarks/projects/,
 the patch is for that library instead: its ``sources.sh`` gets the code, and its ``ci/gate.sh`` gates it as root.
+
+The libraries have bugs of their own. For the set ``real/blind``, each is therefore hunted once, and the failures that
+this finds are accepted in the base. ``--hunt-first 0`` leaves that out.
 
 ``--checkout`` names a compiled clone of an earlier release, whose gate and protocols are used instead. With
 ``--beside``, that clone gates each pull request too, directly before this one, and the totals compare the two.
@@ -19,6 +23,7 @@ import ast
 import json
 import math
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -36,11 +41,13 @@ from typing import Any, NamedTuple
 import yaml
 
 from benchmarks.earlier import ROOT
+from harness.failures.committed_records import DIRECTORY as KNOWN
 from harness.gating.versions.acceptance import OF_A_SYNC
 
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
 BESIDE = "beside"
+BLIND_HUNT_MINUTES = 10.0
 KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless")
 LAUNCHER = """#!{python}
 import runpy, sys
@@ -121,11 +128,40 @@ def commit_all(directory: Path) -> None:
         subprocess.run([*git, *arguments], cwd=directory, check=True)
 
 
-def create_repository(project: Path, directory: Path) -> None:
+def create_repository(project: Path, directory: Path, accepted: Path | None = None) -> None:
+    """Commit a library's code, and the directory of its ``accepted`` failures if there is one."""
     shutil.copytree(project, directory)
+    if accepted and accepted.is_dir():
+        shutil.copytree(accepted, directory / KNOWN)
     variables = {**os.environ, "PROJECTS": str(PROJECTS)}
     subprocess.run(["sh", "-eu", "sources.sh"], cwd=directory, env=variables, check=True)
     commit_all(directory)
+
+
+def accept_failures(project: Path, directory: Path, splitbrain: Path, minutes: float, seed: int) -> Path:
+    """Hunt a library with its gate's flags, accept all failures, and return the directory of their files."""
+    create_repository(project, directory)
+    words = shlex.split((project / "ci/gate.sh").read_text("utf-8").splitlines()[-1])
+    flags = words[words.index("--base") + 2 : -1]
+
+    def call(*arguments: str) -> str:
+        command = [sys.executable, "-m", "splitbrain", *arguments]
+        variables = {**os.environ, "PYTHONPATH": str(splitbrain)}
+        done = subprocess.run(
+            command, cwd=directory, env=variables, capture_output=True, text=True, check=False
+        )
+        if done.returncode not in OUTCOMES:
+            sys.exit(f"{project.name}: {done.stderr.strip()}")
+        return done.stdout
+
+    call("hunt", *flags, f"--minutes={minutes}", f"--seed={seed}")
+    # Accepting a failure may split off another, whose runs lacked what the first one needs.
+    while names := [
+        failure["id"] for failure in json.loads(call("known", "--json")) if failure["state"] == "open"
+    ]:
+        call("known", "accept", *names, "--because=a hunt of the base has found it")
+    print(f"{project.name}:\n{call('known')}", flush=True)
+    return directory / KNOWN
 
 
 def is_applied(request: PullRequest, clone: Path) -> bool:
@@ -163,7 +199,7 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
     with tempfile.TemporaryDirectory(prefix="splitbrain-gate-") as name:
         clone = Path(name, "clone")
         if request.project:
-            create_repository(request.project, clone)
+            create_repository(request.project, clone, given.accepted.get(request.path))
         else:
             shutil.copytree(original, clone, symlinks=True)
         if not is_applied(request, clone):
@@ -225,6 +261,8 @@ def not_passed(request: PullRequest, sections: list[Any], outcome: str) -> tuple
     naming = "none" if not named else "right" if set(named) <= set(request.functions) else "wrong"
     questions = " ".join(one["question"] for one in sections if findings([one], "failure"))
     cause = f" {naming}: {', '.join(named)}" if named and request.functions else ""
+    if request.project and (failures := findings(sections, "failure")):
+        cause += f" first: {failures[0]['symptom'] or failures[0]['text']} {failures[0]['proof']}"
     undecided = "; ".join(filter(None, (one["answer"]["undecided"] for one in sections)))
     return Result(outcome, naming), questions + cause or undecided
 
@@ -262,6 +300,26 @@ def names_at(scope: ast.AST, line: int, prefix: str = "") -> Iterator[str]:
                     yield from (prefix + one.id for one in ast.walk(target) if isinstance(one, ast.Name))
 
 
+def hunted_bases(
+    requests: list[PullRequest], splitbrain: Path, directory: Path, given: argparse.Namespace
+) -> dict[Path, Path]:
+    """Map the file of each pull request whose base is hunted first to the directory of its accepted failures."""
+    by_project: dict[Path, Path] = {}
+    accepted = {}
+    for request in requests:
+        usual = BLIND_HUNT_MINUTES * (request.path.parent.name == "blind")
+        minutes = usual if given.hunt_first is None else given.hunt_first
+        if request.project and minutes:
+            if request.project not in by_project:
+                # The gates must not repeat the hunt's runs.
+                place, seed = directory / request.system, given.seed + 500_000
+                by_project[request.project] = accept_failures(
+                    request.project, place, splitbrain, minutes, seed
+                )
+            accepted[request.path] = by_project[request.project]
+    return accepted
+
+
 def score(requests: list[PullRequest], given: argparse.Namespace) -> int:
     # A hunt takes consecutive seeds, so those of two gates must be far apart.
     cases = [(one, given.seed + 1_000_000 * n) for one in requests for n in range(given.seeds)]
@@ -270,6 +328,9 @@ def score(requests: list[PullRequest], given: argparse.Namespace) -> int:
         clones = {
             label: closing.enter_context(compiled_clone(path.resolve())) for label, path in checkouts.items()
         }
+        given.accepted = hunted_bases(
+            requests, clones[""], Path(closing.enter_context(tempfile.TemporaryDirectory())), given
+        )
 
         def in_each(case: tuple[PullRequest, int]) -> dict[str, Result]:
             return {label: gated(*case, clone, given, label) for label, clone in clones.items()}
@@ -349,6 +410,9 @@ def main() -> int:
     parser.add_argument("--store", type=Path, help="keep the gates' reports in this directory")
     parser.add_argument("--patches", type=Path, default=ROOT / "benchmarks/pull_requests", metavar="DIR")
     parser.add_argument("--checkout", type=Path, default=ROOT, metavar="DIR")
+    parser.add_argument(
+        "--hunt-first", type=float, metavar="MINUTES", help="hunt each library, and accept its failures"
+    )
     parser.add_argument("--beside", type=Path, metavar="DIR")
     given = parser.parse_args()
     requests = pull_requests(given.patches, given.names)

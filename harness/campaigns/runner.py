@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import shutil
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Literal, Protocol
@@ -216,39 +216,41 @@ class CampaignRunner:
         as many at once as ``admission`` allows.
         """
         with self._locked:
-            return self._run(jobs)
+            for _ in self.results(jobs):
+                pass
+            return self.finish()
 
-    def _run(self, jobs: int | WorkerPool) -> Judgement:
+    def results(self, jobs: int | WorkerPool) -> Generator[object]:
+        """Execute the remaining runs, and yield the result of each job. None begins while the caller handles one."""
         self._work.start(self.folder)
         self._write_results("running")
         done = list(self.entries.values())
         self.progress.begin(self.campaign.name, self._remaining() + len(done), done)
         interrupted = True
         try:
-            self._execute_all(jobs)
+            yield from self._execute_all(jobs)
             interrupted = False
         finally:
             for doubtful in list(self._doubtful.values()):
                 self._record_unconfirmed(doubtful)
             self.progress.end()
             self._write_results("running", interrupted=interrupted)
-        return self.finish()
 
     def finish(self) -> Judgement:
         """Evaluate the runs that have ended, and write the result files."""
-        return self._write_results("finished")
+        with self._locked:
+            return self._write_results("finished")
 
-    def _execute_all(self, jobs: int | WorkerPool) -> None:
+    def _execute_all(self, jobs: int | WorkerPool) -> Iterator[object]:
         remote = None if isinstance(jobs, int) else jobs
         workers = max(1, min(jobs, self._simulated_jobs_left())) if isinstance(jobs, int) else 1
         self._tested_code.has_remote_runs = remote is not None
         work = self._work
         with Executor(workers, self.admission, remote) as executor:
-            for ended in executor.results(
-                self._next_job, work.real_base, waiting=self.progress.waiting, on_blocked=work.blocked
-            ):
+            for ended in executor.results(self._next_job, work.real_base, waiting=self.progress.waiting):
                 del self._under_way[ended.job.name]
                 self._review_result(ended)
+                yield ended.result
                 if ended.shared and work.is_over():
                     break
         # A hunt may end while workers are busy. Leaving the executor has stopped those runs.

@@ -70,6 +70,9 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Identity) and self.key == other.key
 
+    def __ne__(self, other: object) -> bool:  # A Struct does not derive this from ``__eq__``.
+        return not self == other
+
     def __hash__(self) -> int:
         return hash(self.key)
 

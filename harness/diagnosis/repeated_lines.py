@@ -1,33 +1,23 @@
-"""Reads what nodes kept logging: during an outage, or after the last heal of a run that passed.
-
-Unrelated outages share their anomaly, but seldom these lines.
-"""
+"""Reads the errors that nodes kept logging after the last heal of a run that passed."""
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
 
 import msgspec
 
-from checkers.declarations import Severity
 from checkers.faults import faults
 from checkers.liveness.timeline import Timeline
-from checkers.result import Result
-from harness.diagnosis import declared
 from harness.diagnosis.case import Case
 from harness.diagnosis.exits import quoted
 from harness.diagnosis.operations import of_nemesis
-from harness.diagnosis.severity import worst_first
 from harness.storage import logs
 from harness.storage.logs import LogLine
 
 TIMES_MIN = 3
 """A node keeps repeating a line if it logs it this often."""
-SHARED_MIN = 0.5
-"""Two outages are alike if at least this share of their lines occurs in both."""
 LASTING_NS = 2_000_000_000
 """An error that is repeated for less than this may be a part of the recovery."""
 BACKOFF = 2
@@ -44,31 +34,6 @@ class LoggedError(msgspec.Struct, frozen=True):
     line: str
     is_crash: bool = False
     """The journals of earlier releases also list the crashes in the logs of valid runs."""
-
-
-def are_alike(lines: frozenset[str], other_lines: frozenset[str]) -> bool:
-    """Return whether two outages probably have one cause.
-
-    No single line decides that, because routine lines, such as those about snapshots, come and go between runs.
-    """
-    return len(lines & other_lines) >= SHARED_MIN * len(lines | other_lines)
-
-
-def repeated_lines(directory: Path, results: Sequence[Result]) -> frozenset[str]:
-    """Return the templates of the lines that some node repeated during a run's first outage."""
-    outages = [
-        anomaly.facts
-        for result, anomaly in worst_first(results)
-        if declared.anomaly_type(result, anomaly.type).severity is Severity.LIVENESS
-        if anomaly.facts.since_ns is not None
-    ]
-    if not outages:
-        return frozenset()
-    first_outage = min(outages, key=lambda facts: facts.since_ns or 0)
-    since_ns = max(first_outage.since_ns or 0, first_outage.healthy_since_ns or 0)
-    until_ns = first_outage.until_ns or math.inf
-    lines = logs.lines(directory, around=since_ns)
-    return frozenset(repeats[0].template for repeats in _repeated(lines, since_ns, until_ns))
 
 
 def _repeated(lines: Iterable[LogLine], since_ns: int, until_ns: float) -> list[list[LogLine]]:

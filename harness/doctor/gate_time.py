@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 from harness.doctor.rows import Row, Status
+from harness.gating.budget import HUNT_SHARE, REAL_COSTS_SHARE
 from harness.gating.real.asking import costs
 from harness.gating.real.executing.runs import PAIR
-from harness.gating.real.questions import COSTS_SHARE
 from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.recipes.real import first_pass
 from harness.hunting.recipes.real.service_runs import grouped, service_run
@@ -34,8 +34,8 @@ def row(
     overhead_s = max(0.0, median(took_s - _main_s(spec) for spec, took_s in ended))
     runs_s = [_main_s(spec) + overhead_s for spec in _first_pass(space)] or [overhead_s]
     work_s = max(minimum.fault_runs * sum(runs_s), minimum.runs * median(runs_s))
-    hunt_s = max(work_s / clusters, *runs_s) / minimum.hunt_share
-    costs_s = costs.PAIRS_MIN * (costs.RUN_S + overhead_s) * PAIR / min(PAIR, clusters) / COSTS_SHARE
+    hunt_s = max(work_s / clusters, *runs_s) / HUNT_SHARE
+    costs_s = costs.PAIRS_MIN * (costs.RUN_S + overhead_s) * PAIR / min(PAIR, clusters) / REAL_COSTS_SHARE
     minutes = math.ceil((preparation_s + max(hunt_s, costs_s)) / 60)
     budget = minimum.budget_s / 60
     needs = f"a gate needs about {count(minutes, 'minute')} here, with {count(clusters, 'cluster')} at once"

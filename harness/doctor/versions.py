@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from pathlib import Path
 
 from harness.executing.admission import Admission
+from harness.gating.budget import Budget
+from harness.gating.known_failures import BaseHistory
 from harness.gating.real.asking.smoke_runs import FirstRuns
 from harness.gating.real.executing.runs import Runs
-from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.two_versions import TwoVersions
@@ -37,5 +39,5 @@ def separate(subject: Subject, directory: Path, prepared: Prepared, until: float
     with Runs(
         Admission(subject.choices.clusters, prepared.space.system), directory / "versions", until
     ) as runs:
-        bench = Bench(subject, prepared, runs, Attribution(subject, runs, set(), lambda _: None))
+        bench = Bench.of(subject, prepared, runs, BaseHistory(), Budget(until - time.monotonic()))
         FirstRuns(bench, subject.spec.seed, lambda _: None).run()

@@ -33,7 +33,7 @@ TRIES_MAX = {True: 100, False: 10}
 
 
 class NeedsSearch:
-    """Experiments with the reproducer ``spec``. ``run`` changes the record of the ``trials``, but does not save it."""
+    """Experiments with the reproducer ``spec``. ``run`` changes the record of the ``trials`` without saving it."""
 
     def __init__(self, trials: Trials, spec: RunSpec, note: Callable[[str], None] = lambda _: None) -> None:
         self._trials = trials
@@ -43,8 +43,11 @@ class NeedsSearch:
         self.runs = 0
         self.has_recurred = False
 
-    def run(self) -> None:
-        """Set the failure's needs. If it does not recur, they are all the faults of its reproducer."""
+    def run(self, *, is_brief: bool = False) -> None:
+        """Set the failure's needs. If it does not recur, they are all the faults of its reproducer.
+
+        A search that ``is_brief`` repeats the reproducer only until it fails, and tries no related faults.
+        """
         record, spec = self._record, self._spec
         assert record.reproducer is not None
         record.needs = None
@@ -52,13 +55,16 @@ class NeedsSearch:
             spec = self._shrunk(spec)
         if spec.nemesis:
             spec = replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults)
-        best = self._measure(spec)
+        best = self._measure(spec, 1 if is_brief else RATE_RUNS[spec.simulated])
         self.has_recurred = best is not None
         if best is None:
             record.needs = [record.reproducer.faults]
             return
         while best.faults and (smaller := self._with_fewer_types(best)):
             best = smaller
+        if is_brief:
+            record.needs = [best.faults]
+            return
         self._note(f"it follows {listing(best.faults) or 'no fault'}; trying related faults")
         related = self._shown_by(list(with_related(best.spec, best.faults)), is_one_enough=False)
         record.needs = [example.faults for example in with_fewest_faults([best, *related])]
@@ -76,7 +82,7 @@ class NeedsSearch:
                 return record.reproducer.spec
         return spec
 
-    def _measure(self, spec: RunSpec) -> Example | None:
+    def _measure(self, spec: RunSpec, runs_min: int) -> Example | None:
         """Measure how often the reproducer fails, and return its failed run with the fewest types of faults."""
         trials, reproducer = self._trials, self._record.reproducer
         assert reproducer is not None
@@ -84,7 +90,7 @@ class NeedsSearch:
         shown: list[Example] = []
         failed = runs = 0
         for numbers in batched(range(TRIES_MAX[spec.simulated]), trials.at_once(spec), strict=False):
-            if trials.is_over or (shown and numbers[0] >= RATE_RUNS[spec.simulated]):
+            if trials.is_over or (shown and numbers[0] >= runs_min):
                 break
             for number, trial in zip(numbers, trials.run([attempt(spec, n) for n in numbers]), strict=True):
                 shown += self._examples(trial.spec, trial.failures)
@@ -124,7 +130,9 @@ class NeedsSearch:
         self.runs += 1
         record = self._record
         own = [failure for failure in failures if failure.id == record.id]
-        record.anomalies = list(dict.fromkeys([*record.anomalies, *(a for one in own for a in one.anomalies)]))
+        record.anomalies = list(
+            dict.fromkeys([*record.anomalies, *(a for one in own for a in one.anomalies)])
+        )
         return [Example(spec, list(failure.faults)) for failure in own]
 
 

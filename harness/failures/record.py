@@ -31,6 +31,8 @@ class Seen(msgspec.Struct, frozen=True, omit_defaults=True):
     commit: str = ""
     run: str = ""
     """the directory of the run, relative to the store"""
+    has_changes: bool = False
+    """whether the working tree differed from the commit, which therefore may not have the failure"""
 
 
 class Example(msgspec.Struct, frozen=True):
@@ -119,8 +121,14 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
 
     def can_follow(self, faults: Collection[str]) -> bool:
         """Return whether a run with these types of faults had what the failure needs, as far as that is known."""
-        had = {*faults, "kill"} if INCLUDE_A_KILL.intersection(faults) else set(faults)
+        had = implied_by(faults)
         return self.needs is None or any(had.issuperset(types) for types in self.needs)
+
+
+def implied_by(faults: Collection[str]) -> set[str]:
+    """Return these types of faults, and those that they include."""
+    had = {*faults, "kill"} if INCLUDE_A_KILL.intersection(faults) else set(faults)
+    return had | {"restart"} if "upgrade" in had else had
 
 
 def failure_id(system: str, key: str, number: int = 1) -> str:

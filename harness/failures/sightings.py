@@ -107,7 +107,7 @@ def _seen_in(known: Known, directory: Path) -> Seen:
     project = project_commit.recorded(load_spec(directory)[1])
     store, place = (known.store.root if known.store else Path()).resolve(), directory.resolve()
     run = place.relative_to(store).as_posix() if place.is_relative_to(store) else ""
-    return Seen(utc_now(), project.commit if project else "", run)
+    return Seen(utc_now(), project.commit if project else "", run, bool(project and project.has_changes))
 
 
 def reproducer_in(known: Known, record: Record, failure: Identity, run: Path) -> Reproducer:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import linecache
 import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from textwrap import dedent
@@ -16,6 +16,8 @@ import msgspec
 from checkers.result import Verdict
 from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.executing.executor import Executor
+from harness.gating.budget import Budget
+from harness.gating.known_failures import BaseHistory
 from harness.limitations import Effect, Limitation, having, rank
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -43,6 +45,9 @@ class Inquiry:
     """This function shows a line of progress."""
     copies: Copies | None = None
     """With ``--dask``, these are the copies of both versions on the Dask workers."""
+    history: BaseHistory = field(default_factory=BaseHistory)
+    budget: Budget = field(default_factory=Budget)
+    """All questions about the system share this."""
 
     def pool(self) -> CopyPool | None:
         """Return a new pool of Dask workers for simulated runs, if there are any."""
@@ -85,8 +90,10 @@ class Finding(msgspec.Struct, kw_only=True):
     """These are the events that the failed run's summary lists, each with its time."""
     anomalies: list[str] = []
     """The checkers reported these anomalies, each written as ``checker:type``."""
-    cause: str = ""
-    """Findings that the same crash, error or run explains have the same identifier here."""
+    failure: str = ""
+    """For a failed run, this is the id of its failure, unless that needs both versions or has been dismissed."""
+    may_be_old: bool = False
+    """This is true if the failure is or may be one of the base, and nobody has accepted it."""
     is_undecided: bool = False
     """This is true if the gate could not decide whether the change introduced the failure."""
     proof: str = ""
@@ -99,7 +106,7 @@ class Finding(msgspec.Struct, kw_only=True):
     percent: float | None = None
     """For a slowdown, the metric grew by this percentage."""
     related_keys: list[str] = []
-    """The finding also reports the slowdowns or anomalies with these keys. Each must be accepted separately."""
+    """The finding also reports the slowdowns with these keys. Each must be accepted separately."""
     details: list[str] = []
     places: list[SourceRange] = []
     """The finding is about these lines of the working tree."""
@@ -112,7 +119,7 @@ class Finding(msgspec.Struct, kw_only=True):
     source: str = ""
     """This is the code at ``places``, with line numbers."""
     accepted: str = ""
-    """If a line in splitbrain-accepted.txt accepts the finding, this is the reason that the line gives."""
+    """If a line in splitbrain-accepted.txt or a file in splitbrain-known/ accepts the finding, this is its reason."""
 
     @property
     def stops(self) -> bool:
@@ -205,32 +212,3 @@ def numbered_lines(places: Sequence[SourceRange]) -> str:
         for number, line in enumerate(code.split("\n"), place.first):
             numbered.append(f"{number:>5}  {line}")
     return "\n".join(numbered)
-
-
-def merge_by_cause(findings: Sequence[Finding]) -> list[Finding]:
-    """Merge the findings that have the same cause. Accepted findings are never merged with unaccepted ones."""
-    groups: dict[object, list[Finding]] = {}
-    for index, finding in enumerate(findings):
-        if finding.cause:
-            is_accepted = bool(finding.accepted)
-            groups.setdefault((finding.cause, is_accepted), []).append(finding)
-        else:
-            groups[index] = [finding]  # Without a cause, it forms a group of its own.
-    return [_merge(group) for group in groups.values()]
-
-
-def _merge(group: Sequence[Finding]) -> Finding:
-    """Return the most severe finding, with the anomalies of all and the keys of those that are equally severe."""
-    worst = max(group, key=_severity)
-    keys = list(worst.related_keys)
-    if worst.key:
-        keys += [finding.key for finding in group if finding.key and _severity(finding) == _severity(worst)]
-    related_keys = [key for key in dict.fromkeys(keys) if key != worst.key]
-    anomalies = [anomaly for finding in (worst, *group) for anomaly in finding.anomalies]
-    return msgspec.structs.replace(worst, related_keys=related_keys, anomalies=list(dict.fromkeys(anomalies)))
-
-
-def _severity(finding: Finding) -> tuple[bool, ...]:
-    """Return a sort key that is greater for a more severe finding."""
-    cannot_be_accepted = finding.stops and not finding.key
-    return finding.stops, cannot_be_accepted, finding.is_undecided, finding.warns

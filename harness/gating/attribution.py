@@ -1,437 +1,417 @@
-"""Decides whose failure it is, by repeating its schedule on each version and comparing how often they fail.
+"""Decides whose failure it is. This is the gate's only such rule, for hunts and upgrades on both back ends.
 
-This is the gate's only such experiment. A *round* is one run in each *arm*: on the base, on the change, and for an
-upgrade on both together. simulated/failures/repetitions.py executes rounds in the simulator, and
-real/failures/repetitions.py on real clusters.
-``Experiment.examine`` collects the evidence, and ``Experiment.origin`` draws the conclusion.
+A *known* failure gets one comparison, under the failed run's schedule and its reproducer. It is new if the change
+fails clearly more often, and stops being known if its reproducer no longer fails on the base. Any other failure is
+new unless the base shows it, under the failed schedule or a stronger one.
 
-The run that found a failure is not counted, because it was chosen for failing. Every failed run is repeated, even if
-the base is known to have its anomaly: a new defect often shows as the same anomaly as an old one.
+The base *shows* a failure only if it needs no further types of faults for that. So an old loss after a power loss
+does not excuse a wrong read after a plain kill, although both have one identity.
 """
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
-from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal, NamedTuple
+from threading import Lock
+from typing import Literal
+
+from msgspec.structs import replace
 
 from harness.comparing.significance import fisher
-from harness.diagnosis import declared
-from harness.diagnosis.identity import Identity
-from harness.failures.accepted_lines import names_of
-from harness.limitations import Kind, Limitation
-from harness.planning.spec import RunSpec
-from splitbrain_io.english import count, listing
-
-BASE = "base"
-CHANGE = "change"
-MIXED = "mixed"
-ALONE = (BASE, CHANGE)
-"""These arms examine a failure of the change alone. In any sequence of arms, the last is the one that has failed."""
-UPGRADING = (BASE, CHANGE, MIXED)
-"""These arms examine a failure of an upgrade, in which both versions ran together."""
-ARM_NAMES = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
-"""A finding calls the arms by these names."""
-P_NEW = 0.005
-"""A failure is new if Fisher's test gives at most this p-value, as it does for five failures against none."""
-P_NEW_IF_BASE_FAILS = P_NEW / 4
-"""This stricter level applies if the base has failed too, because every gate may then test the failure many times."""
-P_LOOKS_NEW = 0.11
-"""At this p-value, which three failures against none reach, a failure is too suspect to count as old or accepted."""
-ROUNDS_TO_CLEAR = 11
-"""A failure is dismissed if this many rounds pass. One that recurs in 30 % of runs has a 2 % chance of that."""
-ALWAYS_FAILS_ROUNDS = 6
-"""If the base fails this many rounds and passes none, the change cannot be much worse."""
-ROUNDS_PER_PASS = 4
-"""Each round that the base passes adds this many to ``ALWAYS_FAILS_ROUNDS``.
-
-A base that fails half of its runs then seems to fail constantly in 3 % of the cases.
-"""
-OLD_FAILURES = Limitation(
-    Kind.OLD_FAILURES,
-    "the base's own failures can hide a new one",
-    "fix them first, or review the change by hand",
+from harness.diagnosis.fault_types import types_in
+from harness.diagnosis.identity import Identity, of_anomaly
+from harness.failures.needs import NeedsSearch, split_off
+from harness.failures.record import Record, implied_by
+from harness.failures.repeating import attempt
+from harness.failures.varied_schedules import with_only
+from harness.gating.base_trials import BaseTrials
+from harness.gating.budget import KNOWN, RISING, UNKNOWN, Allowance, Budget
+from harness.gating.known_failures import KnownFailures, Sighting
+from harness.gating.rounds import (
+    ALONE,
+    BASE,
+    CHANGE,
+    P_LEANS,
+    ROUNDS_MIN,
+    Backend,
+    ObservedRun,
+    Round,
+    RoundTally,
+    TriedSchedule,
 )
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from splitbrain_io.english import count
+
+P_ABSENT = 0.005
+"""The base need not be asked further at this p-value of Fisher's test, which five failures against none reach."""
+P_RISE = P_ABSENT / 4
+"""The change fails clearly more often at this level. It is strict, because it is tested after every round."""
+P_RISE_AT_END = 0.01
+"""This level applies once, if a comparison has used up its rounds or its time."""
+ROUNDS_TO_CLEAR = 16
+"""A failure that a lack of CPU time may explain is dismissed if it does not recur in this many rounds."""
+FREQUENCY_FACTOR = 3
+"""A known failure is compared again if its share of the runs is clearly this many times that of its record."""
 
 Origin = Literal["new", "mixed", "old", "starved", "undecided"]
-"""A failure is caused by the change (new), only by both versions together (mixed), by the base too (old), or by a
-lack of CPU time (starved). Otherwise its origin is undecided.
+"""A failure is put down to the change (new), to both versions together (mixed), to the base too (old), or to a lack
+of CPU time (starved). It is undecided only if the base has it, but has not run as itself.
 """
-
-
-@dataclass(frozen=True)
-class ObservedRun:
-    """What a run has shown. ``spec`` repeats it with the same schedule."""
-
-    spec: RunSpec
-    directory: Path = Path()
-    anomalies: Sequence[str] = ()
-    """Each anomaly is a signature of the form ``checker:anomaly``. The worst comes first."""
-    unknown: str = ""
-    """This says why the run has no verdict. It is empty if the run has one."""
-    why: str = ""
-    side_effects: Sequence[str] = ()
-    """These anomalies probably follow from a worse one, so they matter only if they recur."""
-    is_doubtful: bool = False
-    """This is true if a lack of CPU time may explain all anomalies."""
-    outlasts_slowdown: bool = False
-    """This is true if an outage was far longer than the run's other recoveries, which had the same load."""
-    failures: Sequence[Identity] = ()
-    is_checked: bool = False
-    """This is true if the checkers accepted the history, and the run is unknown only because it did too little."""
-    repeated_lines: frozenset[str] = frozenset()
-    """Nodes kept logging these lines during the run's outage."""
-    passed_alone: int = 0
-    """This many repetitions in the failed arm alone have passed, and none has had the failure."""
-
-    @property
-    def is_dismissible(self) -> bool:
-        """Whether repetitions that pass can put the run's failure down to a lack of CPU time."""
-        return self.is_doubtful and not self.outlasts_slowdown
-
-    @property
-    def counts(self) -> bool:
-        """Whether the run counts in a comparison, which requires knowing whether it has failed."""
-        return self.is_checked or not self.unknown
-
-    @property
-    def is_definite(self) -> bool:
-        """Whether its worst failure is a crash or a wrong result, which no slow machine can cause."""
-        if not self.anomalies:
-            return False
-        worst = self.worst_failure
-        return bool(worst.crash) or not declared.of_signature(worst.sign).is_timing
-
-    @property
-    def worst_failure(self) -> Identity:
-        """The failure of its worst anomaly. Only a run with anomalies has one."""
-        return self.failure(self.anomalies[0])
-
-    def failure(self, signature: str) -> Identity:
-        """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
-        for failure in self.failures:
-            if signature in failure.signs:
-                return Identity(signature, crash=failure.crash, cause=failure.cause if failure.crash else "")
-        return Identity(signature)
-
-    def has(self, failure: Identity) -> bool:
-        """Return whether it had this failure. A crash for another reason is another failure."""
-        if failure.crash:
-            return failure in map(self.failure, self.anomalies)
-        return failure.sign in self.anomalies
-
-
-Round = Mapping[str, ObservedRun]
-"""A round maps each arm to its run."""
-
-
-class RoundLimits(NamedTuple):
-    """How many rounds the schedule of a failed run gets."""
-
-    if_known: int
-    """This limit applies if the base has the failure, or a checked-in line says that it has."""
-    if_unknown: int
-    """This limit applies if the base is not known to have the failure."""
-    if_leaning: int
-    """This limit applies if the change looks worse, or the failure has recurred and the base has never had it."""
-
-
-@dataclass
-class RoundTally:
-    """A number of rounds, and in how many of them each arm had one particular failure."""
-
-    rounds: int = 0
-    failed: Counter[str] = field(default_factory=Counter)
-
-    def p_value(self, arm: str) -> float:
-        """Return the chance that an arm which is as good as the base fails this much more often."""
-        return fisher(self.failed[BASE], self.failed[arm], (self.rounds, self.rounds))
-
-    def lead(self, arm: str) -> float:
-        """Return by which share of the rounds an arm has failed more often than the base."""
-        return (self.failed[arm] - self.failed[BASE]) / max(1, self.rounds)
-
-    def may_lean(self, arm: str) -> bool:
-        """Return whether further rounds of this schedule may add to the evidence against an arm."""
-        if not self.rounds:
-            return True
-        return self.lead(arm) > 0 and not self.base_always_fails
-
-    @property
-    def base_always_fails(self) -> bool:
-        """Whether the base fails so often that the change cannot be much worse."""
-        passes = self.rounds - self.failed[BASE]
-        return self.rounds >= ALWAYS_FAILS_ROUNDS + ROUNDS_PER_PASS * passes
 
 
 @dataclass(eq=False)
 class FailureCase:
-    """All failures with one anomaly and crash reason, and how often each arm had it in their repetitions."""
+    """One failure, and what its runs and their repetitions have shown."""
 
     failure: Identity
     arms: Sequence[str]
-    shown: dict[str, ObservedRun] = field(default_factory=dict)
-    """This maps each arm to its latest run with the failure."""
+    shown: dict[str, ObservedRun]
+    """This maps each arm to a run with the failure."""
+    is_known: bool
+    is_doubtful: bool
+    """This is true while a lack of CPU time may explain all its runs."""
+    is_side_effect: bool = False
+    """This is true for a further anomaly of an old failure, which is reported only if the change has brought it."""
+    runs: int = 0
+    """This many runs have had it, not counting repetitions."""
+    compared_at: int = 0
+    """It had this many ``runs`` when it was last compared."""
     total: RoundTally = field(default_factory=RoundTally)
-    """This counts the rounds of all schedules."""
-    schedules: list[RoundTally] = field(default_factory=list)
-    """Each failed run's schedule is also counted apart, so that an old failure does not dilute a new one."""
-    is_starved: bool = True
-    """This is true if a lack of CPU time may explain every failed run that was examined for this case."""
-    passed_alone: int = 0
-    """This many repetitions passed without a run of the base. They can clear a failure, but prove none new."""
-    is_new: bool = False
-    """This is true once the change is known to cause the failure, alone or in an upgrade."""
+    is_worse: bool = False
+    """This is true if the failed arm has it clearly more often than the base."""
 
     @property
     def failed_arm(self) -> str:
-        """The arm in which the failure was found."""
         return self.arms[-1]
 
     @property
     def run(self) -> ObservedRun:
-        """The latest run of the failed arm that had the failure."""
         return self.shown[self.failed_arm]
 
-    def see(self, runs: Round) -> list[str]:
-        """Note the runs that have the failure, and return their arms."""
-        failed_runs = {arm: run for arm, run in runs.items() if run.has(self.failure)}
-        self.shown |= failed_runs
-        return list(failed_runs)
-
-    def count(self, runs: Round, schedule: RoundTally) -> None:
-        """Count a round in the total and in ``schedule``. Skip it unless all its runs have a known outcome."""
-        failed_arms = self.see(runs)
-        if not all(run.counts for run in runs.values()):
-            return
-        if not schedule.rounds:
-            self.schedules.append(schedule)
-        for tally in (self.total, schedule):
-            tally.rounds += 1
-            tally.failed.update(failed_arms)
-        level = P_NEW_IF_BASE_FAILS if self.total.failed[BASE] else P_NEW
-        if self.is_more_frequent(self.failed_arm, level):
-            self.is_new = True
-
-    def is_more_frequent(self, arm: str, level: float) -> bool:
-        """Return whether an arm fails significantly more often than the base, in all rounds or under one schedule.
-
-        Each further schedule is a further test. It needs a stricter level, so that false positives do not add up.
-        """
-        level_of_total = level / max(1, len(self.schedules))
-        if self.total.p_value(arm) <= level_of_total:
-            return True
-        for number, schedule in enumerate(self.schedules, 1):
-            level_of_schedule = level / number**2
-            if schedule.p_value(arm) <= level_of_schedule:
-                return True
-        return False
-
-    @property
-    def looks_new(self) -> bool:
-        """Whether the rounds so far speak against the failed arm, even if they prove nothing yet."""
-        is_far_ahead = any(schedule.lead(self.failed_arm) > 1 / 2 for schedule in self.schedules)
-        return is_far_ahead or self.is_more_frequent(self.failed_arm, P_LOOKS_NEW)
-
-    @property
-    def evidence(self) -> str:
-        """A sentence that says how often each arm had the failure.
-
-        It names a side effect, because a finding describes the run's worst anomaly, whose counts may differ.
-        """
-        signature = self.failure.sign
-        subject = f"the side effect {signature}" if signature in self.run.side_effects else "the failure"
-        counts = [f"{ARM_NAMES[arm]} in {self.total.failed[arm]}" for arm in reversed(self.arms)]
-        return f"Of {count(self.total.rounds, 'repetition')}, {subject} occurred with {listing(counts)}."
+    def is_in(self, run: ObservedRun) -> bool:
+        """Return whether a repetition has the failure. The reproducer of a known one may have other faults."""
+        return any(
+            other.includes(self.failure.key) if self.is_known else _explains(other, self.failure)
+            for other in run.failures
+        )
 
 
-class Experiment(ABC):
-    """Finds the origins of one system's failures. A subclass executes the rounds.
+class Attribution:
+    """Finds the origins of one system's failures. Several threads may use it."""
 
-    ``accepted`` has the names of the failures that the base has according to checked-in lines.
-    """
-
-    limits: RoundLimits
-    is_exact = False
-    """This is true if a failed run is certain to fail again. Its failure is then new if the base never has it."""
-
-    def __init__(self, accepted: Collection[str] = ()) -> None:
-        self._accepted = accepted
-        self._cases: dict[tuple[str, Sequence[str]], FailureCase] = {}
-        """Each case is stored under the name of its failure and its arms."""
-        self._failed_base_runs: list[ObservedRun] = []
-
-    @abstractmethod
-    def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
-        """Execute and return one or more rounds that follow the first ``done``. Return none if the time is up."""
+    def __init__(
+        self,
+        backend: Backend,
+        known: KnownFailures,
+        budget: Budget,
+        directory: Path = Path(),
+        note: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        self.backend = backend
+        self.known = known
+        self.budget = budget
+        self.cases: list[FailureCase] = []
+        """A case is listed once it has been compared."""
+        self.runs = 0
+        """The change has had this many runs with a verdict, not counting repetitions."""
+        self._directory = directory
+        self._note = note
+        self._failed_on_base: list[ObservedRun] = []
+        self._lock = Lock()
 
     def saw_on_base(self, run: ObservedRun) -> None:
-        """Remember the failures of a run of the base."""
-        if run.anomalies:
-            self._failed_base_runs.append(run)
+        if run.failures:
+            self._failed_on_base.append(run)
+
+    def on_base(self, failure: Identity) -> Iterator[tuple[ObservedRun, Identity]]:
+        """Yield the runs of the base that have shown a failure, under whichever schedule."""
+        for run in tuple(self._failed_on_base):
+            yield from ((run, other) for other in run.failures if _explains(other, failure))
 
     def base_has(self, failure: Identity) -> bool:
-        """Return whether any run of the base had this failure, under whichever schedule."""
-        return any(run.has(failure) for run in self._failed_base_runs)
-
-    def is_accepted(self, case: FailureCase) -> bool:
-        return self.name_of(case.failure) in self._accepted
-
-    def name_of(self, failure: Identity) -> str:
-        """Return a failure's name, as a checked-in line spells it if one accepts the failure."""
-        names = names_of(failure)
-        return next((name for name in names if name in self._accepted), names[0])
-
-    def examine(
-        self, run: ObservedRun, arms: Sequence[str] = ALONE, same: Mapping[str, ObservedRun] = {}
-    ) -> list[FailureCase]:
-        """Repeat a run until each of its anomalies is decided, one is new, or the time is up.
-
-        ``same`` maps the other arms to their results for exactly this run. A failure that the base has there
-        needs no repetition.
-        The result is the first new case if there is one, and otherwise all cases that are worth a finding.
-        """
-        return self._compare_arms(run, arms, same, is_suspect=False)
-
-    def _compare_arms(
-        self, run: ObservedRun, arms: Sequence[str], same: Round, *, is_suspect: bool
-    ) -> list[FailureCase]:
-        """Do what ``examine`` describes, under the schedule of this one run.
-
-        A run ``is_suspect`` if its failure may have another cause than the base's failures under other schedules.
-        Only failures of the base under this schedule then reduce the number of rounds.
-        """
-        failures = [run.failure(signature) for signature in run.anomalies]
-        main_failures = [failure for failure in failures if failure.sign not in run.side_effects]
-        main_cases = [self._add_to_case(failure, run, arms) for failure in main_failures]
-        side_effects = [self._add_to_case(Identity(signature), run, arms) for signature in run.side_effects]
-        # The reason of a crash may vary from run to run, so its anomaly is also counted without it.
-        crash_signatures = [case.failure.sign for case in main_cases if case.failure.crash]
-        crashes = [self._add_to_case(Identity(signature), run, arms) for signature in crash_signatures]
-        cases = list(dict.fromkeys([*main_cases, *side_effects, *crashes]))
-
-        self._see_base_runs([same])
-        tallies: dict[FailureCase, RoundTally] = {}
-        for case in cases:
-            failed_arms = case.see(same)
-            if BASE not in failed_arms:
-                tallies[case] = RoundTally()
-
-        rounds_done = 0
-        while not any(case.is_new for case in cases):
-            rounds_by_case = [
-                self._rounds_needed(run, case, tally, is_main=case in main_cases, is_suspect=is_suspect)
-                for case, tally in tallies.items()
-            ]
-            rounds_needed = max(rounds_by_case, default=0)
-            if self._unexplained_side_effects(main_cases, side_effects):
-                rounds_needed = max(rounds_needed, ROUNDS_TO_CLEAR)
-            if rounds_done >= rounds_needed:
-                break
-            rounds = self.repeat(run, arms, rounds_done)
-            if not rounds:
-                break
-            self._count_rounds(rounds, tallies)
-            rounds_done += len(rounds)
-
-        if self.is_exact:  # The failed run is proof enough, however seldom other seeds fail.
-            for case in main_cases:
-                if not self.base_has(case.failure):
-                    case.is_new = True
-        return self._cases_to_report(cases, main_cases, side_effects)
-
-    def _add_to_case(self, failure: Identity, run: ObservedRun, arms: Sequence[str]) -> FailureCase:
-        """Add a failed run to the case of one of its failures, and return that case. The first run creates it."""
-        case = self._cases.setdefault((f"{failure.sign} {failure.key}", arms), FailureCase(failure, arms))
-        case.shown.setdefault(case.failed_arm, run)
-        case.passed_alone = max(case.passed_alone, run.passed_alone)
-        if not run.is_dismissible:
-            case.is_starved = False
-        return case
-
-    def _see_base_runs(self, rounds: Iterable[Round]) -> None:
-        for runs in rounds:
-            if BASE in runs:
-                self.saw_on_base(runs[BASE])
-
-    def _rounds_needed(
-        self, run: ObservedRun, case: FailureCase, schedule: RoundTally, *, is_main: bool, is_suspect: bool
-    ) -> int:
-        """Return the total number of rounds that a schedule needs for one failure, judging by its rounds so far."""
-        limits = self.limits
-        if case.looks_new and schedule.may_lean(case.failed_arm):
-            return limits.if_leaning
-
-        recurrences = schedule.failed[case.failed_arm]
-        base_failures = schedule.failed[BASE]
-        base_has_failure = base_failures > 0 if is_suspect else self.base_has(case.failure)
-        cannot_be_worse = schedule.base_always_fails or (base_has_failure and case.total.base_always_fails)
-        if not is_main or cannot_be_worse:
-            return 1
-
-        recurs_without_base = recurrences > 0 and not base_has_failure
-        if recurs_without_base and not self.is_exact:
-            return limits.if_leaning
-        is_known = base_has_failure or self.is_accepted(case)
-        if not is_known:
-            repetitions = ROUNDS_TO_CLEAR if case.is_starved else limits.if_unknown
-            return repetitions - run.passed_alone
-
-        # The change may still have made a known failure more frequent.
-        has_always_recurred = recurrences == schedule.rounds
-        if has_always_recurred:
-            return limits.if_leaning
-        return limits.if_unknown if recurrences > base_failures else limits.if_known
-
-    def _unexplained_side_effects(
-        self, main_cases: Sequence[FailureCase], side_effects: Sequence[FailureCase]
-    ) -> list[FailureCase]:
-        """Return the side effects that the base lacks, although it has the failures that would explain them."""
-        # A case has ``schedules`` once one of its rounds has been counted.
-        main_cases_are_old = all(self.base_has(case.failure) and case.schedules for case in main_cases)
-        if not main_cases_are_old:
-            return []
-        return [case for case in side_effects if not self.base_has(case.failure)]
-
-    def _count_rounds(self, rounds: Sequence[Round], tallies: Mapping[FailureCase, RoundTally]) -> None:
-        """Count rounds of one schedule. ``tallies`` has that schedule's tally for each case."""
-        self._see_base_runs(rounds)
-        for runs in rounds:
-            for case, tally in tallies.items():
-                case.count(runs, tally)
-
-    def _cases_to_report(
-        self,
-        cases: Sequence[FailureCase],
-        main_cases: Sequence[FailureCase],
-        side_effects: Sequence[FailureCase],
-    ) -> list[FailureCase]:
-        """Return the first new case alone. Without one, return the main cases and others that may be new."""
-        for case in cases:
-            if case.is_new:
-                return [case]
-        unexplained = self._unexplained_side_effects(main_cases, side_effects)
-        recurring = [case for case in unexplained if case.total.failed]
-        return [case for case in cases if case in main_cases or case in recurring or case.looks_new]
+        return any(self.on_base(failure))
 
     def origin(self, case: FailureCase) -> Origin:
         """Return a case's origin according to all runs so far."""
-        if case.is_new:
-            return "new" if self._change_fails_alone(case) else "mixed"
-        if case.looks_new:
-            return "undecided"
-        if self.base_has(case.failure):
-            return "old"
-        has_recurred = bool(case.total.failed)
-        passes = case.total.rounds + case.passed_alone
-        is_cleared = case.is_starved and not has_recurred and passes >= ROUNDS_TO_CLEAR
-        return "starved" if is_cleared else "undecided"
+        if not case.is_worse:
+            if case.is_known:
+                return "old"
+            if self.base_has(case.failure):
+                return "old" if self.backend.has_base and not self.backend.shared else "undecided"
+            if case.is_doubtful and not self.has_recurred(case):
+                return "starved"
+        fails_alone = CHANGE in case.shown and not self.base_has(case.failure)
+        return (
+            "new" if case.arms == ALONE or fails_alone or case.total.p_value(CHANGE) <= P_LEANS else "mixed"
+        )
 
-    def _change_fails_alone(self, case: FailureCase) -> bool:
-        """Return whether a new failure needs no node of the base."""
-        if case.arms == ALONE or case.is_more_frequent(CHANGE, P_LOOKS_NEW):
-            return True
-        return CHANGE in case.shown and not self.base_has(case.failure)
+    def has_recurred(self, case: FailureCase) -> bool:
+        in_repetitions = any(failures for arm, failures in case.total.failed.items() if arm != BASE)
+        return self.backend.is_exact or in_repetitions or (case.runs > 1 and not case.is_doubtful)
+
+    def is_new(self, case: FailureCase) -> bool:
+        return self.origin(case) in ("new", "mixed")
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether the change alone has a failure after which no further run can make it pass.
+
+        After one that has recurred nowhere, the hunt goes on, because the base may yet show it.
+        """
+        origins = [(self.origin(case), case) for case in tuple(self.cases) if case.arms == ALONE]
+        if not self.backend.has_base:
+            return any(origin in ("new", "undecided") for origin, _ in origins)
+        return any(origin == "new" and self.has_recurred(case) for origin, case in origins)
+
+    def examine(
+        self, run: ObservedRun, arms: Sequence[str] = ALONE, *, is_repetition: bool = False
+    ) -> list[FailureCase]:
+        """Take a run of the last of the ``arms``. Return the cases of its own and its repetitions' failures."""
+        self.runs += run.counts and not is_repetition
+        if not run.failures:
+            return []
+        cases: list[FailureCase] = []
+        with self._lock:
+            waiting = [(run, arms, is_repetition)]
+            while waiting and not (self.is_decided and cases):
+                run, arms, is_repetition = waiting.pop(0)
+                for case, failure in self._cases_of(run, arms):
+                    cases.append(case)
+                    case.runs += not is_repetition
+                    waiting += [(*other, True) for other in self._add_run(case, run, failure)]
+        return [case for case in dict.fromkeys(cases) if case in self.cases and self.is_reported(case)]
+
+    def is_reported(self, case: FailureCase) -> bool:
+        return case.is_worse or not case.is_side_effect
+
+    def _cases_of(self, run: ObservedRun, arms: Sequence[str]) -> Iterator[tuple[FailureCase, Identity]]:
+        """Yield each failure of a run with its case, unknown ones first. The caller compares each before the next."""
+        for failure in self.known.identified(run.failures):
+            self._find_needs(failure)
+        for failure in sorted(self.known.identified(run.failures), key=self.known.is_known):
+            case = self._case_of(failure, run, arms)
+            yield case, failure
+            if self.origin(case) == "old" and not (failure.crash or failure.is_accepted):
+                further = (of_anomaly(anomaly, failure.faults) for anomaly in failure.anomalies[1:])
+                lacking = [other for other in further if not self.base_has(other)]
+                for other in self.known.identified(lacking[:1]):
+                    yield self._case_of(other, run, arms, is_side_effect=True), other
+
+    def _case_of(
+        self, failure: Identity, run: ObservedRun, arms: Sequence[str], *, is_side_effect: bool = False
+    ) -> FailureCase:
+        for case in self.cases:
+            is_same = case.failure.id == failure.id and case.failure == failure
+            if is_same and case.arms == arms and case.is_side_effect == is_side_effect:
+                return case
+        is_known = is_side_effect or self.known.is_known(failure)
+        return FailureCase(failure, arms, {arms[-1]: run}, is_known, run.is_doubtful, is_side_effect)
+
+    def _find_needs(self, failure: Identity) -> None:
+        """Find out what an old failure needs, if that alone decides whether this one is the same."""
+        record = self.known.record_of(failure)
+        if self.base_has(failure) or (record and (record.needs is not None or record.state == "fixed")):
+            return
+        for case in self.cases:
+            if case.failure.id == failure.id and not case.is_known and self.origin(case) == "old":
+                record = self._open_on_base(case.failure)
+        if record is None or record.reproducer is None or not self.known.is_known(failure):
+            return
+        if implied_by(failure.faults).issuperset(record.reproducer.faults):
+            return
+        record.needs = [record.reproducer.faults]
+        spec = self.known.reproducer_of(record)
+        if spec is not None and self.backend.has_base and not self.is_decided:
+            self._note(f"finding out which faults the failure {record.id} needs")
+            directory = self._directory / f"needs-{record.id}"
+            trials = BaseTrials(
+                self.known.known, record, self.backend, self.budget, directory, self.saw_on_base
+            )
+            with self.budget.repeating():
+                NeedsSearch(trials, self.backend.in_arm(spec, BASE)).run(is_brief=True)
+        if other := split_off(self.known.known, record):
+            # Its runs may be those of any version, so it does not inherit the history of the base.
+            self.known.known.records[other.id] = replace(other, first=None, last=None)
+
+    def _open_on_base(self, failure: Identity) -> Record:
+        """Record a failure of the base with its run that had the fewest types of faults."""
+        run, shown = min(self.on_base(failure), key=lambda found: len(found[1].faults))
+        return self.known.open(replace(failure, faults=shown.faults), run.spec, is_on_base=True)
+
+    def _add_run(
+        self, case: FailureCase, run: ObservedRun, failure: Identity
+    ) -> list[tuple[ObservedRun, Sequence[str]]]:
+        """Compare the versions if a run of a case calls for that. Return the repetitions that had other failures."""
+        is_first = case not in self.cases
+        if run.has_files and (case.is_doubtful or not case.run.has_files):
+            case.shown[case.failed_arm] = run
+        was_dismissed = self.origin(case) == "starved"
+        case.is_doubtful &= run.is_doubtful
+        if self.is_decided or not (is_first or was_dismissed or self._is_far_more_frequent(case)):
+            return []
+        case.failure, case.compared_at = failure, case.runs
+        with self.budget.repeating():
+            rounds = self._compare(case, run) if self.backend.has_base else []
+        if is_first and not self.backend.is_stopped:
+            self.cases.append(case)
+        return [
+            (other, ALONE if arm == CHANGE else case.arms)
+            for runs in rounds
+            for arm, other in runs.items()
+            if arm != BASE and not other.is_doubtful
+            if not all(self._is_of(case, shown) for shown in other.failures)
+        ]
+
+    def _is_of(self, case: FailureCase, failure: Identity) -> bool:
+        """Return whether a repetition's failure needs no case of its own. With fewer faults, it may not be old."""
+        if failure != case.failure:
+            return False
+        return self.origin(case) != "old" or self.base_has(failure) or _explains(case.failure, failure)
+
+    def _is_far_more_frequent(self, case: FailureCase) -> bool:
+        record = self.known.record_of(case.failure)
+        if record is None or not record.runs or case.runs < FREQUENCY_FACTOR * max(1, case.compared_at):
+            return False
+        runs = (record.runs, max(self.runs, case.runs))
+        failed_before = min(record.failed_runs, record.runs)
+        is_far = case.runs * runs[0] >= FREQUENCY_FACTOR * failed_before * runs[1]
+        return is_far and fisher(failed_before, case.runs, runs) <= P_RISE
+
+    def _compare(self, case: FailureCase, run: ObservedRun) -> list[Round]:
+        """Repeat a failed run until its origin is clear, or its rounds or its time are used up."""
+        backend, budget = self.backend, self.budget
+        until = {allowance: budget.repetitions_until(allowance) for allowance in (KNOWN, UNKNOWN, RISING)}
+        if backend.is_exact:
+            for runs in backend.execute([run.spec], case.arms[:-1]):
+                self._see(case, runs)
+        schedules = self._schedules(case, run)
+        rounds: list[Round] = []
+        turn_s = 0.0
+        while not case.is_worse and (turn := self._next_turn(case, schedules)):
+            began = budget.now()
+            is_owed = self._awaits_base(case) and not rounds and not any(map(self.is_new, self.cases))
+            if began + turn_s > until[self._allowance(case, schedules)] and not is_owed:
+                break
+            self._note(
+                f"repeating the failure {case.failure.id} on both versions ({count(len(rounds), 'time')} so far)"
+            )
+            ended = backend.execute([spec for _, spec in turn], case.arms)
+            if not ended:
+                break
+            for (schedule, _), runs in zip(turn, ended, strict=True):
+                self._count(case, schedule, runs)
+            rounds += ended
+            turn_s = budget.now() - began
+            self._test(case, schedules, P_ABSENT if self._awaits_base(case) else P_RISE)
+        if not self._awaits_base(case) and any(
+            schedule.may_show_rise(case.failed_arm) for schedule in schedules
+        ):
+            self._test(case, schedules, P_RISE_AT_END)
+        return rounds
+
+    def _schedules(self, case: FailureCase, run: ObservedRun) -> list[TriedSchedule]:
+        """Return the run's own schedule, the stronger ones, and last the reproducer of a known failure."""
+        own = _before(run.spec, case.failure)
+        others = [_before(spec, case.failure) for spec in self.backend.stronger(run, case.failure)]
+        schedules = [TriedSchedule(spec=own, has_failed_before=True)]
+        for spec in others:
+            if bool(spec.faults) == bool(own.faults) and all(spec != other.spec for other in schedules):
+                schedules.append(TriedSchedule(spec=spec))
+        reproducer = self.known.reproducer_of(self.known.record_of(case.failure))
+        if reproducer and case.is_known and not case.is_side_effect:
+            schedules.append(TriedSchedule(spec=reproducer, has_failed_before=True, first_attempt=0))
+        return schedules
+
+    def _awaits_base(self, case: FailureCase) -> bool:
+        """Return whether the question is still whether the base has the failure at all."""
+        return not (case.is_known or self.base_has(case.failure))
+
+    def _allowance(self, case: FailureCase, schedules: Sequence[TriedSchedule]) -> Allowance:
+        if self._awaits_base(case):
+            return UNKNOWN
+        return RISING if any(schedule.leans(case.failed_arm) for schedule in schedules) else KNOWN
+
+    def _next_turn(
+        self, case: FailureCase, schedules: Sequence[TriedSchedule]
+    ) -> list[tuple[TriedSchedule, RunSpec]]:
+        """Return the rounds to execute together. A schedule is chosen for failures of any arm, which favours none."""
+        turn = []
+        for _ in range(max(1, self.backend.at_once(schedules[0].spec) // len(case.arms))):
+            if schedule := self._next_schedule(case, schedules):
+                turn.append((schedule, attempt(schedule.spec, schedule.first_attempt + schedule.begun)))
+                schedule.begun += 1
+        return turn
+
+    def _next_schedule(self, case: FailureCase, schedules: Sequence[TriedSchedule]) -> TriedSchedule | None:
+        most = self.backend.rounds_max(schedules[0].spec)
+        reproducer = schedules[-1] if schedules[-1].first_attempt == 0 else None
+        needed = self._rounds_to_miss(case) if reproducer else 0
+        if reproducer and 0 < needed <= reproducer.rounds:
+            case.is_known = False
+        if self._awaits_base(case):
+            asked = [schedule for schedule in schedules if schedule is not reproducer or schedule.failed]
+            limit = min(most, ROUNDS_TO_CLEAR) if self.origin(case) == "starved" else most
+            has_rounds = sum(schedule.begun for schedule in asked) < limit
+            return max(asked, key=lambda schedule: schedule.promise) if has_rounds else None
+        leaning = [
+            other for other in schedules if other.begun < most and other.may_show_rise(case.failed_arm)
+        ]
+        if reproducer and 0 < needed <= 2 * most and reproducer.begun < 2 * most:
+            leaning = [reproducer] if schedules[0].begun >= ROUNDS_MIN else [*leaning, reproducer]
+        return min(leaning, key=lambda schedule: schedule.begun, default=None)
+
+    def _rounds_to_miss(self, case: FailureCase) -> int:
+        """Return how often the base must pass the reproducer to be rid of a failure; 0 if it cannot be.
+
+        If the change passes it too, the reproducer may only have become weaker, so it gets twice as many runs.
+        """
+        record = self.known.record_of(case.failure)
+        if record is None or not record.rate[0] or BASE in case.shown or self.base_has(case.failure):
+            return 0
+        return record.clearing_runs * (1 if case.total.failed[case.failed_arm] else 2)
+
+    def _see(self, case: FailureCase, runs: Round) -> list[str]:
+        """Note the runs of a round that have a case's failure, and return their arms."""
+        self.saw_on_base(runs[BASE])
+        failed = {arm: run for arm, run in runs.items() if case.is_in(run)}
+        case.shown |= {arm: run for arm, run in failed.items() if run.has_files or arm not in case.shown}
+        return list(failed)
+
+    def _count(self, case: FailureCase, schedule: TriedSchedule, runs: Round) -> None:
+        failed_arms = self._see(case, runs)
+        if all(run.counts for run in runs.values()):
+            for tally in (case.total, schedule):
+                tally.rounds += 1
+                tally.failed.update(failed_arms)
+
+    def _test(self, case: FailureCase, schedules: Sequence[TriedSchedule], level: float) -> None:
+        case.is_worse |= any(tally.p_value(case.failed_arm) <= level for tally in (case.total, *schedules))
+
+    def remember(self) -> None:
+        """Record the failures that either version has alone in the store."""
+        seen = []
+        for case in filter(self.is_reported, self.cases):
+            origin = self.origin(case)
+            if origin in ("mixed", "starved"):
+                continue
+            is_on_base = origin == "old" and self.base_has(case.failure)
+            if is_on_base:
+                self._open_on_base(case.failure)
+            run = case.shown.get(CHANGE, case.run)
+            directory = run.directory if run.has_files else None
+            seen.append(Sighting(case.failure, run.spec, directory, case.runs, is_on_base))
+        self.known.remember(seen, self.runs)
+
+
+def _explains(shown: Identity, failure: Identity) -> bool:
+    """Return whether ``shown`` is this failure, and followed no type of fault that the failure's run lacked."""
+    return shown.includes(failure.key) and implied_by(failure.faults).issuperset(shown.faults)
+
+
+def _before(spec: RunSpec, failure: Identity) -> RunSpec:
+    """Return a run without the types of faults that began only after a failure, and so cannot have caused it."""
+    if spec.nemesis and spec.heal == "all":
+        spec = replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults)
+    return with_only(spec, failure.faults) if set(failure.faults) <= set(types_in(spec.faults)) else spec

@@ -22,7 +22,15 @@ import msgspec
 from harness.campaigns.dask.project_copies import Copies
 from harness.campaigns.output.time_left import left_text
 from harness.errors import UsageError
-from harness.gating.answers import Answer, Inquiry, SourceRange, merge_by_cause, numbered_lines
+from harness.gating.answers import Answer, Inquiry, SourceRange, numbered_lines
+from harness.gating.budget import (
+    BASE_CHECKS_SHARE,
+    FIRST_TURN_SHARE,
+    SIMULATED_COSTS_SHARE,
+    UPGRADES_SHARE,
+    Budget,
+)
+from harness.gating.known_failures import BaseHistory
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results import skipped
@@ -37,7 +45,7 @@ from harness.gating.results.decision import (
     Section,
     agree_on_budget,
 )
-from harness.gating.results.minimum_work import FIRST_TURN_SHARE, MinimumWork
+from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.costs import performance
 from harness.gating.simulated.coverage import guiding_values, required_cases, unexecuted_statements
 from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
@@ -58,14 +66,6 @@ from harness.storage.store import Store, slug
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 
-DEPLOYMENT_SHARE = 0.2
-"""The upgrade tests take at most this share of a protocol's time budget."""
-PERFORMANCE_SHARE = 0.4
-"""The comparison of costs takes at most this share of a protocol's time budget."""
-HUNT_SHARE = 1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE
-"""Hunting gets at least this share of a protocol's time budget, and also the time that other questions leave."""
-BASE_CHECKS_SHARE = 0.6
-"""If the change edits the checks, this share of the time for hunting goes to a hunt with the base's checks."""
 PROTOCOL_QUESTIONS = (CORRECT, CHECKED, DEPLOYABLE, SLOWER)
 """The gate asks these questions about each protocol, and reports them in this order."""
 
@@ -152,7 +152,7 @@ class ChangeGate:
     require_tested: bool
     """If this is true, a changed line that no run executed fails the gate."""
     store: Store
-    """A hunt first retries the known failures in this store, and adds the failures that it finds."""
+    """The gate reads the known failures from this store, and adds those that it finds."""
     directory: Path
     """The gate stores its runs in this directory."""
     note: Callable[[str], None]
@@ -163,7 +163,9 @@ class ChangeGate:
     """This is the base as the user named it."""
 
     def __post_init__(self) -> None:
-        self._budget_s = self.minimum.budget_s
+        self._budget = Budget(self.minimum.budget_s)
+        """Each protocol gets its own."""
+        self._history = BaseHistory(self.store, self.change.root, self.base, self.change.before)
         self._acceptances = acceptance.read_unexpired(self.change)
         self._sections: list[Section] = []
         """These are the answers so far."""
@@ -176,8 +178,8 @@ class ChangeGate:
         self._copies: Copies | None = None
         """With ``--dask``, these are the workers' copies of the current protocol."""
         self._has_new_failure = False
-        self._deadline = 0.0
-        """The budgets of all protocols should end when ``time.monotonic`` reaches this value."""
+        self._protocols_left = 0
+        """This many protocols follow the current one."""
 
     def run(self, protocols: Sequence[AffectedProtocol], subjects: Sequence[Subject] = ()) -> list[Section]:
         """Return the answers about protocols and real systems. Raises UsageError if the base does not load."""
@@ -186,8 +188,8 @@ class ChangeGate:
         for index, protocol in enumerate(protocols):
             with self._copy_to_workers(protocol) as copies:
                 self._copies = copies
-                protocols_left = len(protocols) - index
-                self._deadline = time.monotonic() + self._budget_s * protocols_left
+                self._protocols_left = len(protocols) - index - 1
+                self._budget = Budget(self.minimum.budget_s)
                 self._ask_about_protocol(protocol)
         if protocols:
             is_runtime_tested = any(subject.is_runtime for subject in subjects)
@@ -237,7 +239,6 @@ class ChangeGate:
         The hunt has a first turn before the other questions, because most bugs show early. Its second turn gets the
         time that they leave.
         """
-        deadline = time.monotonic() + self._budget_s
         changed_statements = unexecuted_statements.statements(protocol.edits)
         files = self.change.files_of(versions.source_of(protocol.spec))
         with seldom_collecting():  # Syntax trees have many objects, but no cycles for the collector to find.
@@ -251,7 +252,7 @@ class ChangeGate:
         # A trigger watches for one case during the runs.
         triggers = [case.trigger for case in wanted_cases if case.trigger]
         checks = self._base_checks_of(protocol)
-        first_turn_s = self._budget_s * FIRST_TURN_SHARE
+        first_turn_s = self._budget.seconds * FIRST_TURN_SHARE
         if checks is not None and checks.needs_runs:
             first_turn_s *= 1 - BASE_CHECKS_SHARE
 
@@ -260,7 +261,6 @@ class ChangeGate:
             inquiry = self._begin_question(protocol, CORRECT, first_turn_s)
             hunter = correctness.hunt(
                 inquiry,
-                self.store,
                 base_is_complete=protocol.base_is_complete,
                 is_new=protocol.is_new,
                 changed=protocol.edits,
@@ -271,11 +271,10 @@ class ChangeGate:
             self._ask_about_upgrades_and_costs(protocol)
             probes.profile(guiding_sites)
 
-            left_s = deadline - time.monotonic()
-            # This time covers both turns and the hunt with the base's checks.
-            hunting_s = max(first_turn_s + left_s, self._budget_s * HUNT_SHARE)
-            checks_took_s = self._ask_about_checks(protocol, checks, hunting_s * BASE_CHECKS_SHARE)
-            second_turn_s = hunting_s - checks_took_s - first_turn_s
+            # This time covers the second turn and the hunt with the base's checks.
+            hunting_s = self._budget.hunting_s(first_turn_s)
+            checks_s = BASE_CHECKS_SHARE * (first_turn_s + hunting_s)
+            second_turn_s = hunting_s - self._ask_about_checks(protocol, checks, checks_s)
 
             first_turn_took_s = hunter.hunted_s
             second_turn_began = time.monotonic()
@@ -318,7 +317,7 @@ class ChangeGate:
             return
 
         # If only the host has changed, no other question needs any time.
-        deployment_s = self._budget_s * DEPLOYMENT_SHARE if protocol.edits else self._budget_s
+        deployment_s = self._budget.seconds * UPGRADES_SHARE if protocol.edits else self._budget.seconds
         test_upgrades = partial(deployment.answer, host_changed=protocol.host_changed)
         self._ask(protocol, DEPLOYABLE, deployment_s, test_upgrades)
 
@@ -333,7 +332,7 @@ class ChangeGate:
                 changed=protocol.edits,
                 accepting=self._acceptances,
             )
-            self._ask(protocol, SLOWER, self._budget_s * PERFORMANCE_SHARE, compare_costs)
+            self._ask(protocol, SLOWER, self._budget.seconds * SIMULATED_COSTS_SHARE, compare_costs)
 
     def _base_checks_of(self, protocol: AffectedProtocol) -> base_checks.BaseChecks | None:
         """Return the checks that the base has for a protocol, or None if it lacks the protocol."""
@@ -352,7 +351,6 @@ class ChangeGate:
             hunt_with_base_checks = partial(
                 checks.hunted,
                 changed=protocol.edits,
-                store=self.store,
                 base_is_complete=protocol.base_is_complete,
             )
             self._ask(protocol, CHECKED, seconds, hunt_with_base_checks)
@@ -396,7 +394,13 @@ class ChangeGate:
             self._add(Section(name, CORRECT, skipped.after_failure()))
             return
         questions = RealQuestions(
-            subject, self.seed, self.directory / name, self._acceptances, self.note, self.remote
+            subject,
+            self.seed,
+            self.directory / name,
+            self._acceptances,
+            self.note,
+            self.remote,
+            self._history,
         )
         for section in questions.ask(self.tolerances, require_tested=self.require_tested):
             self._add(section)
@@ -415,7 +419,7 @@ class ChangeGate:
 
     def _begin_question(self, protocol: AffectedProtocol, question: str, seconds: float) -> Inquiry:
         """Announce a question in a line of progress, and return its input."""
-        total_left_s = max(seconds, self._deadline - time.monotonic())
+        total_left_s = max(seconds, self._budget.left_s + self._protocols_left * self._budget.seconds)
         timing = f"up to {max(0, seconds):.0f} s; about {left_text(total_left_s)}"
         self.note(f"{protocol.name}: {STATEMENTS[question]}? ({timing})")
         return Inquiry(
@@ -427,6 +431,8 @@ class ChangeGate:
             jobs=self.jobs,
             note=self._note_indented,
             copies=self._copies,
+            history=self._history,
+            budget=self._budget,
         )
 
     def _note_indented(self, text: str) -> None:
@@ -447,7 +453,6 @@ class ChangeGate:
             acceptance.accept(self._acceptances, section.protocol, finding)
             finding.source = numbered_lines(finding.places)
             finding.places = [self._relative_to_root(place) for place in finding.places]
-        section.answer.findings = merge_by_cause(section.answer.findings)
         self._sections.append(section)
 
     def _relative_to_root(self, place: SourceRange) -> SourceRange:

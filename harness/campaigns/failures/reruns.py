@@ -53,7 +53,7 @@ def reruns_for(known: Known, setups: Iterable[tuple[str, RunSpec]]) -> list[Reru
     found: dict[str, Rerun] = {}
     for system, spec in setups:
         records = [record for record in known.records.values() if record.system == system]
-        fitting = [rerun for record in records if (rerun := _rerun_beside(spec, record))]
+        fitting = [rerun for record in records if (rerun := rerun_beside(spec, record))]
         fixed = [rerun for rerun in fitting if rerun.record.state == "fixed"]
         still_open = sorted((rerun for rerun in fitting if rerun.record.state == "open"), key=_urgency)
         found = {rerun.record.id: rerun for rerun in (*fixed, *still_open[-OPEN_MAX:])} | found
@@ -65,7 +65,7 @@ def _urgency(rerun: Rerun) -> tuple[bool, str]:
     return not record.gone, record.first.at if record.first else ""
 
 
-def _rerun_beside(spec: RunSpec, record: Record) -> Rerun | None:
+def rerun_beside(spec: RunSpec, record: Record) -> Rerun | None:
     """Return the rerun of a failure, unless it needs another real environment, an upgrade or other settings."""
     if record.reproducer is None:
         return None

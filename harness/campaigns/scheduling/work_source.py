@@ -60,9 +60,6 @@ class WorkSource:
     def batch_ended(self, batch: Batch, result: object) -> None:
         """Take the result of a batch from ``next``."""
 
-    def blocked(self, seconds: float) -> None:
-        """Note that other users of the admission have left no room for any run for this long."""
-
     def is_over(self) -> bool:
         """Return whether to stop the runs on real clusters that are under way."""
         return False

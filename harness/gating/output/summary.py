@@ -53,7 +53,7 @@ class Point(NamedTuple):
         """Whether the terminal shows the point even if that exceeds its limit of lines."""
         if self.is_weakness:
             return True
-        return self.finding is not None and _warns_of_missing_sync(self.finding)
+        return self.finding is not None and (self.finding.may_be_old or _warns_of_missing_sync(self.finding))
 
     @property
     def is_weakness(self) -> bool:
@@ -79,27 +79,27 @@ def points(decision: Decision) -> list[Point]:
 def _points_against_merging(decision: Decision) -> list[Point]:
     """Return the points of a failed or inconclusive gate, beginning with the failures that may be new."""
     blocking = [point for section in decision.blocking_sections for point in _blocking_points(section)]
-    return sorted(_without_repeated_causes(blocking), key=_is_undecided_failure, reverse=True)
+    return sorted(_without_repeated_failures(blocking), key=_is_undecided_failure, reverse=True)
 
 
 def _is_undecided_failure(point: Point) -> bool:
     return point.finding is not None and point.finding.is_undecided
 
 
-def _without_repeated_causes(all_points: list[Point]) -> list[Point]:
-    """Keep only the first point for each cause in a system, since several questions may find the same one.
+def _without_repeated_failures(all_points: list[Point]) -> list[Point]:
+    """Keep only the first point for each failure of a system, since several questions may find the same one.
 
     A finding with a key is always kept, because it needs its own line to be accepted.
     """
-    seen_causes = set()
+    seen_failures = set()
     kept = []
     for point in all_points:
         finding = point.finding
-        if finding is not None and finding.cause and not finding.key:
-            cause = (point.section.protocol, finding.cause)
-            if cause in seen_causes:
+        if finding is not None and finding.failure and not finding.key:
+            failure = (point.section.protocol, finding.failure)
+            if failure in seen_failures:
                 continue
-            seen_causes.add(cause)
+            seen_failures.add(failure)
         kept.append(point)
     return kept
 
@@ -166,7 +166,7 @@ def _limitation_point(section: Section, limitation: Limitation) -> Point:
 def _warning_points(section: Section) -> Iterator[Point]:
     """Yield the warnings of an answer that the summary shows.
 
-    Of its findings, these are the first warning, every edit to a check and every missing sync.
+    Of its findings, these are the first warning, every edit to a check, every open failure and every missing sync.
     """
     warnings = [
         finding
@@ -176,7 +176,7 @@ def _warning_points(section: Section) -> Iterator[Point]:
     shown = [
         finding
         for index, finding in enumerate(warnings)
-        if index == 0 or section.question == CHECKED or _warns_of_missing_sync(finding)
+        if index == 0 or section.question == CHECKED or finding.may_be_old or _warns_of_missing_sync(finding)
     ]
     hidden_count = len(warnings) - len(shown)
     more = f"The report has {hidden_count} more." if hidden_count else ""
@@ -191,6 +191,9 @@ def _advice(section: Section, finding: Finding) -> str:
     if _warns_of_missing_sync(finding):
         line = acceptance.suggestion(section.protocol, finding)
         return f"Restore it, or add `{line}` to {acceptance.FILE}."
+    if finding.may_be_old:
+        [action] = _acceptance_action(section, finding)
+        return f"{action.label}: `{action.text}`"
     return ADVICE.get(section.question, "")
 
 
@@ -389,10 +392,6 @@ def actions(section: Section, finding: Finding) -> Iterator[Action]:
         if regression_test.is_file():
             yield Action(CONFIRM, shlex.join(["pytest", str(regression_test)]))
     yield from _acceptance_action(section, finding)
-    is_slowdown = finding.percent is not None
-    if not is_slowdown:  # The details of a slowdown already have the lines that accept its related keys.
-        for key in finding.related_keys:
-            yield from _acceptance_action(section, replace(finding, key=key))
 
 
 def _acceptance_action(section: Section, finding: Finding) -> Iterator[Action]:
@@ -405,15 +404,21 @@ def _acceptance_action(section: Section, finding: Finding) -> Iterator[Action]:
         else:
             intent = f"to accept this rise of {finding.percent:.0f}% plus a margin"
         yield Action(f"Fix it, or {intent}, {add_line}", line)
-    elif _can_be_accepted_as_old(finding):
-        yield Action(f"If the base has it too, {add_line}", line)
+    elif finding.may_be_old:
+        _run, *store = shlex.split(run_argument(Path(finding.run)))
+        command = [
+            "splitbrain",
+            "known",
+            "accept",
+            finding.failure,
+            *store,
+            "--because",
+            acceptance.PLACEHOLDER,
+        ]
+        label = "If it is older than the change" if finding.stops else "Until it is fixed"
+        yield Action(f"{label}, accept it", shlex.join(command))
     elif _warns_of_missing_sync(finding):
         yield Action(f"Restore the sync, or if it is not needed, {add_line}", line)
-
-
-def _can_be_accepted_as_old(finding: Finding) -> bool:
-    """Return whether the user can still declare that the base has this failure too."""
-    return finding.key.startswith(acceptance.OF_THE_BASE) and not finding.accepted
 
 
 def _warns_of_missing_sync(finding: Finding) -> bool:
@@ -425,6 +430,6 @@ def worst_first(section: Section) -> list[Finding]:
     """Return a section's findings, beginning with those that most need the author's attention."""
 
     def urgency(finding: Finding) -> tuple[bool, ...]:
-        return finding.stops, _can_be_accepted_as_old(finding), finding.is_undecided, finding.warns
+        return finding.stops, finding.is_undecided, finding.warns
 
     return sorted(section.answer.findings, key=urgency, reverse=True)

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -20,15 +20,16 @@ from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.executing.admission import Admission
 from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.budget import REAL_COSTS_SHARE, Budget
+from harness.gating.known_failures import BaseHistory
 from harness.gating.real.asking import change_coverage, costs, setup_check
 from harness.gating.real.asking.correctness import RealHunt
 from harness.gating.real.asking.deployment import Deployments
 from harness.gating.real.asking.removed_syncs import SyncComparison
 from harness.gating.real.asking.smoke_runs import FirstRuns
 from harness.gating.real.executing.runs import PAIR, RealRun, Runs
-from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.shared_state import Bench
-from harness.gating.real.versions.system_and_budget import HUNT_SHARE, Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results import skipped
 from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
 from harness.gating.versions import acceptance
@@ -45,10 +46,6 @@ from harness.storage.provenance import own_files
 from nemeses.types.upgrade import NEW
 from splitbrain_io.console import say
 
-COSTS_SHARE = 0.2
-"""The comparison of costs takes at most this share of the budget, unless a metric looks worse."""
-COSTS_BESIDE_HUNT_SHARE = 0.4
-"""The comparison of costs may take this larger share if it leaves the hunt at least half of the clusters."""
 FIRST_RUN_S = 3600.0
 """The base's first run may take this long, because Compose builds its images in it."""
 
@@ -67,10 +64,10 @@ class RealQuestions:
     """This function shows a line of progress."""
     remote: Remote | None = None
     """With ``--dask``, the runs are made on these workers."""
+    history: BaseHistory = field(default_factory=BaseHistory)
 
     def __post_init__(self) -> None:
-        self._deadline = time.monotonic() + self.subject.seconds
-        """The budget ends when ``time.monotonic`` reaches this value."""
+        self._budget = Budget(self.subject.seconds)
         self._seconds_by_question: dict[str, float] = {}
         self._copies: Copies | None = None
         """With ``--dask``, these are the workers' copies of both versions."""
@@ -88,10 +85,13 @@ class RealQuestions:
             deployments = Deployments(bench, accepted_keys)
             self._try_heavy_load(bench)
             self._send_versions_to_workers(bench, closing)
-            with self._asking(CORRECT, self._seconds_for_hunt(bench)) as inquiry:
+            with self._asking(
+                CORRECT, min(self._budget.hunting_s(), runs.until - time.monotonic())
+            ) as inquiry:
                 hunt = RealHunt(inquiry, bench)
                 costs_answer = self._hunt_and_compare(hunt, bench, deployments, tolerances)
         bench.observe([*bench.runs.ended, *hunt.runs])
+        bench.attribution.remember()
 
         answers = {CORRECT: self._answer_whether_correct(hunt)}
         if subject.evidence and subject.evidence.of_test():  # The change edits the client or the checks.
@@ -116,20 +116,16 @@ class RealQuestions:
         """Find the system's workloads and faults, make the first runs, and return what the questions share."""
         subject = self.subject
         name = subject.spec.name
-        self.note(f"{name}: finding its workloads and faults")
-        accepted_failures = acceptance.old_failures(self.accepting, name)
-        prepared = self._prepare_for_change()
-        attribution = Attribution(subject, runs, accepted_failures, self._note_indented)
-        bench = Bench(subject, prepared, runs, attribution)
-
-        self.note(f"{name}: running both versions without faults")
-        FirstRuns(bench, self.seed, self._note_indented).run()
-        self._setup_findings = setup_check.findings(bench)
+        # Compose builds a stack's images in its first runs, and builds do not count.
+        with self._budget.outside() if is_stack(subject.spec) else nullcontext():
+            self.note(f"{name}: finding its workloads and faults")
+            prepared = self._prepare_for_change()
+            bench = Bench.of(subject, prepared, runs, self.history, self._budget, self._note_indented)
+            self.note(f"{name}: running both versions without faults")
+            FirstRuns(bench, self.seed, self._note_indented).run()
+            self._setup_findings = setup_check.findings(bench)
         self._set_up_breakpoints(bench)
-
-        if is_stack(subject.spec):  # A stack's budget begins only now that its images have been built.
-            self._deadline = time.monotonic() + subject.seconds
-        runs.until = self._deadline + subject.minimum_work.extra_s
+        runs.until = self._budget.until + subject.minimum_work.extra_s
         return bench
 
     def _prepare_for_change(self) -> Prepared:
@@ -164,23 +160,22 @@ class RealQuestions:
             prepare, say=self._note_indented, workload=choices.workloads, nemesis=choices.nemesis
         )
         if is_stack(spec) or self.subject.base is None:
-            return prepare_on(spec, self._deadline + FIRST_RUN_S)
+            return prepare_on(spec, self._budget.until + FIRST_RUN_S)
         try:
-            return prepare_on(replace(spec, version=self.subject.base), self._deadline)
+            return prepare_on(replace(spec, version=self.subject.base), self._budget.until)
         except UsageError as error:
             self._note_indented(one_line(f"trying the change, because this failed on the base: {error}"))
         lack = "the workloads were found on the change, so one that it breaks may be left out"
         self._preparation_limitations.append(Limitation(Kind.NOT_SEPARATED, lack, "use --workload"))
-        return prepare_on(spec, self._deadline)
+        return prepare_on(spec, self._budget.until)
 
     def _set_up_breakpoints(self, bench: Bench) -> None:
         """Set breakpoints that show which changed lines of compiled code run, and try the nodes with them."""
         subject = self.subject
         if subject.evidence is None or bench.has_failed:
             return
-        began = time.monotonic()
-        subject.watch.prepare(subject.spec, subject.evidence.by_nodes[NEW], self.directory / "lines")
-        self._deadline += time.monotonic() - began  # Like the builds, this is outside the budget.
+        with self._budget.outside():
+            subject.watch.prepare(subject.spec, subject.evidence.by_nodes[NEW], self.directory / "lines")
         if not subject.watch.is_active:
             return
         spec = costs.cost_run(bench.prepared.space, self.seed, counts_syncs=False)
@@ -207,22 +202,14 @@ class RealQuestions:
         if not subject.builds:
             self._note_indented("a Compose stack runs only on this machine")
             return
-        began = time.monotonic()
         if subject.watch.is_active:
             subject.watch.give_up("compiled code is not observed on Dask workers", "omit --dask")
         beside_client = {Path(name).resolve() for name in own_files(subject.spec)}
         modules = subject.evidence.by_client - beside_client if subject.evidence else set()
-        self._copies = closing.enter_context(self.remote.copies(modules, builds=subject.builds))
-        bench.runs.pool.remote = closing.enter_context(CopyPool(self._copies))
-        building_s = time.monotonic() - began  # The workers' builds are outside the budget.
-        self._deadline += building_s
-        bench.runs.until += building_s
-
-    def _seconds_for_hunt(self, bench: Bench) -> float:
-        """Return the rest of the budget, but at least the hunt's share, as far as the extra time allows."""
-        now = time.monotonic()
-        wanted_s = max(self._deadline - now, HUNT_SHARE * self.subject.seconds)
-        return min(wanted_s, bench.runs.until - now)
+        with self._budget.outside():
+            self._copies = closing.enter_context(self.remote.copies(modules, builds=subject.builds))
+            bench.runs.pool.remote = closing.enter_context(CopyPool(self._copies))
+        bench.runs.until = self._budget.until + subject.minimum_work.extra_s
 
     def _hunt_and_compare(
         self, hunt: RealHunt, bench: Bench, deployments: Deployments, tolerances: Mapping[str, float]
@@ -234,7 +221,7 @@ class RealQuestions:
         def compare_versions() -> Answer:
             with runs.stopping_on_error():
                 if not fits_beside_hunt:
-                    hunt.await_first_turn()
+                    hunt.first_turn.wait()
                 self._run_upgrades(bench, deployments)
                 upgrade_failed = self._stops_change(deployments.answer([]))
                 costs_answer = (
@@ -246,7 +233,7 @@ class RealQuestions:
                     self._compare_syncs(bench)
                 else:
                     say("Found a failed upgrade." if upgrade_failed else "Found a slowdown.")
-                    hunt.await_first_turn()
+                    hunt.first_turn.wait()
                     bench.is_rejected = True
                     bench.stop_if_failed()
             return costs_answer
@@ -277,13 +264,9 @@ class RealQuestions:
             return costs.answer(inquiry, bench, tolerances, self.accepting)
 
     def _seconds_for_costs(self, bench: Bench) -> float:
-        usual_s = COSTS_SHARE * self.subject.seconds
+        usual_s = REAL_COSTS_SHARE * self.subject.seconds
         hunt_keeps_half = bench.runs.admission.at_once(self.subject.spec) >= 2 * PAIR
-        if not hunt_keeps_half:
-            return usual_s
-        left_s = self._deadline - time.monotonic()
-        longer_s = min(left_s, COSTS_BESIDE_HUNT_SHARE * self.subject.seconds)
-        return max(usual_s, longer_s)
+        return max(usual_s, min(self._budget.left_s, 2 * usual_s)) if hunt_keeps_half else usual_s
 
     def _compare_syncs(self, bench: Bench) -> None:
         subject = self.subject
@@ -322,7 +305,7 @@ class RealQuestions:
         """Announce a question, yield its input with so many seconds, and record how long the block takes."""
         subject = self.subject
         began = time.monotonic()
-        left_s = max(0, self._deadline - began)
+        left_s = max(0, self._budget.until - began)
         self.note(f"{subject.spec.name}: {STATEMENTS[question]}? ({left_s:.0f} s left)")
         yield Inquiry(
             spec=subject.spec,

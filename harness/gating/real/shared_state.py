@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from harness.gating.attribution import ALONE, FailureCase
+from msgspec.structs import replace
+
+from harness.gating.attribution import Attribution
+from harness.gating.budget import Budget
+from harness.gating.known_failures import BaseHistory, KnownFailures
 from harness.gating.real.executing.runs import RealRun, Runs
-from harness.gating.real.failures.repetitions import Attribution
+from harness.gating.real.failures.repetitions import RealBackend
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.hunting.preparing.preparation import Prepared
 from harness.planning.spec import RunSpec
@@ -23,8 +27,6 @@ class Bench:
     attribution: Attribution
     counts_syncs: bool = False
     """This is true if the runs that measure costs count the nodes' syncs."""
-    cases: list[FailureCase] = field(default_factory=list)
-    """The new version had these failures in clusters without any node of the base."""
     without_faults: list[tuple[RealRun, RealRun]] = field(default_factory=list)
     """These pairs of runs show the costs. In each pair, the base's run comes first."""
     under_kills: list[tuple[RealRun, RealRun]] = field(default_factory=list)
@@ -34,17 +36,33 @@ class Bench:
     is_rejected: bool = False
     """This is true once a failed upgrade or a slowdown stops the change."""
 
+    @classmethod
+    def of(
+        cls,
+        subject: Subject,
+        prepared: Prepared,
+        runs: Runs,
+        history: BaseHistory,
+        budget: Budget,
+        note: Callable[[str], None] = lambda _: None,
+    ) -> Bench:
+        """Return a bench whose failures have the names that a hunt of the working tree gives them."""
+        setup = replace(prepared.space.base, system=subject.original_file or subject.spec.system)
+        attribution = Attribution(
+            RealBackend(subject, runs), KnownFailures(setup, history), budget, note=note
+        )
+        return cls(subject, prepared, runs, attribution)
+
     @property
     def has_failed(self) -> bool:
         """Whether further runs cannot make the change pass."""
-        has_undecidable_failure = False
-        if self.base_failure is not None:  # Without a base that works, an open case stays open.
-            has_undecidable_failure = any(self.attribution.is_open(case) for case in self.cases)
-        return self.is_rejected or self.has_new_failure or has_undecidable_failure
+        return self.is_rejected or self.attribution.is_decided
 
     @property
     def has_new_failure(self) -> bool:
-        return any(case.is_new for case in self.cases)
+        """Whether the change alone has a failure that the base lacks, and that has ended the gate."""
+        attribution = self.attribution
+        return attribution.is_decided and any(map(attribution.is_new, attribution.cases))
 
     def pair(self, spec: RunSpec) -> tuple[RealRun, RealRun]:
         """Execute a run on each version alone, at the same time, and compare their failures."""
@@ -54,15 +72,9 @@ class Bench:
         return base, change
 
     def compare(self, base: RealRun, change: RealRun) -> None:
-        """Examine a failure of the change, unless the base has it too and so proves it old."""
+        """Take a run of each version."""
         self.attribution.saw_on_base(base)
-        # If the base's runs use changed files too, its failures prove nothing.
-        is_base_separate = not self.attribution.shared
-        is_proven_old = is_base_separate and all(
-            base.has(change.failure(signature)) for signature in change.anomalies
-        )
-        if not is_proven_old:
-            self.examine(change)
+        self.examine(change)
 
     def observe(self, runs: Sequence[RealRun]) -> None:
         """Note which files these runs have used. Raises UsageError if a version did not run its own code."""
@@ -74,28 +86,12 @@ class Bench:
         change_has_worked = any(run.is_valid and run.spec.upgrade_from is None for run in runs)
         if change_has_worked:
             evidence.check_use()
-        self.attribution.shared = [*self.subject.shared, *evidence.shared()]
+        self.attribution.backend.shared = [*self.subject.shared, *evidence.shared()]
 
     def examine(self, run: RealRun) -> None:
         """Attribute the failures of a run of the change, if it has any."""
-        if not run.anomalies:
-            return
-        self.cases.extend(self.attribute(run, ALONE))
+        self.attribution.examine(run)
         self.stop_if_failed()
-
-    def attribute(self, run: RealRun, arms: Sequence[str]) -> list[FailureCase]:
-        """Repeat a failed run on the ``arms``, and return a case for each of its failures.
-
-        There are no cases if another run has shown a new failure, because the gate then needs no further result.
-        """
-        if self.has_new_failure:
-            return []
-        cases = self.attribution.examine(run, arms)
-        if (
-            self.has_new_failure
-        ):  # Another thread has found it meanwhile, and has cut these repetitions short.
-            return []
-        return cases
 
     def stop_if_failed(self) -> None:
         """End the runs of all questions if they can no longer make the change pass."""

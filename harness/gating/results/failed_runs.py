@@ -8,8 +8,6 @@ from pathlib import Path
 
 import msgspec
 
-from checkers.errors import is_timeout
-from checkers.runs.crash_causes import gist
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.findings import Findings, findings, of_secondary_failure, of_smallest
@@ -55,7 +53,7 @@ def finding_of_run(run: Path, signature: str, text: str, why: str = "") -> Findi
         finding.symptom = prose.sentence(prose.cut(symptom, QUOTING_SYMPTOM_MAX))
         return finding
 
-    case, analysis, summary = diagnosis
+    case, summary = diagnosis
     # Only the output of a real system can contain secrets.
     redact = Redactor([run], public=case.nodes).text if case.is_real else str
     title = redact(summary.title)
@@ -65,7 +63,6 @@ def finding_of_run(run: Path, signature: str, text: str, why: str = "") -> Findi
     finding.details = [redact(line) for line in _detail_lines(summary)]
     if finding.symptom != title:
         finding.details.append(title)
-    finding.cause = _cause_id(case, analysis)
     return finding
 
 
@@ -94,29 +91,13 @@ def _shorten_title(title: str, length_max: int) -> str:
     return prose.cut(title, length_max)
 
 
-def _cause_id(case: Case, analysis: Findings) -> str:
-    """Return a value for ``Finding.cause``.
-
-    If an error message explains the failure, all runs with that message share the value. Otherwise the value
-    identifies this failure of this run.
-    """
-    worst = analysis.incidents[0]
-    node_exit = analysis.exit
-    if node_exit is not None and node_exit.error and worst.is_of_service:
-        return gist(node_exit.error)
-    client_error = worst.facts.error
-    if node_exit is None and worst.is_outage and client_error and not is_timeout(client_error):
-        return gist(client_error)
-    return f"{case.directory}:{worst.checker}:{worst.type}"
-
-
-def _diagnose(run: Path, signature: str) -> tuple[Case, Findings, Headline] | None:
+def _diagnose(run: Path, signature: str) -> tuple[Case, Headline] | None:
     """Analyze and summarize a stored run. Return None if it cannot be read, or shows no failure."""
     with suppress(UsageError, OSError, msgspec.MsgspecError):
         case, analysis = _analyze(of_run(run_reader.read(run)), signature)
         summary = headline(case, analysis)
         if summary:
-            return case, analysis, summary
+            return case, summary
     return None
 
 

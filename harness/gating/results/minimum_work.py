@@ -1,11 +1,11 @@
-"""The minimum number of runs that a pass needs, and the extra time that a hunt gets to reach it."""
+"""The minimum number of runs that a pass needs, and how far the budget may be exceeded for them."""
 
 from __future__ import annotations
 
 import math
 from dataclasses import dataclass
 
-from harness.hunting.scheduling.scheduler import Scheduler
+from harness.gating.budget import HUNT_SHARE
 from harness.limitations import MORE_TIME, Kind, Limitation
 
 PROTOCOL_RUNS = 300
@@ -18,10 +18,6 @@ EXTRA_SHARE = 0.5
 """To reach a decision, the gate may exceed its time budget by this share."""
 EXTRA_MIN_S = 300.0
 """However short its time budget is, the gate may exceed it by this many seconds."""
-HUNT_SHARE_MIN = 0.3
-"""The hunt gets at least this share of any time budget."""
-FIRST_TURN_SHARE = 0.25
-"""The hunt runs for this share of the time budget before another question can end the gate."""
 BUDGET_GROWTH_MIN = 1.5
 """A recommended time budget is at least this many times the budget that was too short."""
 
@@ -44,8 +40,6 @@ class MinimumWork:
     """This is true if ``runs`` is a required minimum."""
     requires_fault_runs: bool = False
     """This is true if ``fault_runs`` is a required minimum."""
-    hunt_share: float = HUNT_SHARE_MIN
-    """The hunt gets at least this share of the budget."""
 
     @property
     def extra_s(self) -> float:
@@ -62,7 +56,7 @@ class MinimumWork:
         budget_needed_s = BUDGET_GROWTH_MIN * self.budget_s
         if share_done > 0:
             hunt_needed_s = hunted_s / share_done
-            budget_needed_s = max(budget_needed_s, hunt_needed_s / self.hunt_share)
+            budget_needed_s = max(budget_needed_s, hunt_needed_s / HUNT_SHARE)
         minutes = min(math.ceil(budget_needed_s / 60), MINUTES_MAX)
         kind = Kind.TOO_FEW_RUNS if is_required else Kind.BELOW_FLOOR
         return Limitation(kind, subject, MORE_TIME, minutes=minutes)
@@ -73,22 +67,3 @@ class MinimumWork:
             return []
         subject = f"the search made only {valid_runs} of the required {self.runs} valid runs"
         return [self.shortfall(subject, valid_runs / self.runs, hunted_s, is_required=self.requires_runs)]
-
-
-@dataclass
-class ExtraTime:
-    """Postpones the deadline of a hunt that has not done its minimum work."""
-
-    scheduler: Scheduler
-    granted_s: float = 0.0
-    """The deadline is currently postponed by this many seconds."""
-
-    def adjust(self, extra_s: float, next_run_s: float) -> None:
-        """Postpone the original deadline by ``extra_s`` if a run of ``next_run_s`` would not end before it.
-
-        Each call replaces the previous extension, so an ``extra_s`` of zero restores the original deadline.
-        """
-        regular_time_left_s = self.scheduler.within_s() - self.granted_s
-        extension_s = extra_s if regular_time_left_s < next_run_s else 0.0
-        self.scheduler.extend(extension_s - self.granted_s)
-        self.granted_s = extension_s

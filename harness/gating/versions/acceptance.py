@@ -1,7 +1,7 @@
 """Reads splitbrain-accepted.txt, whose lines accept an intended slowdown, format break or relaxed check.
 
-A line applies only to the change that adds it, and expires once it is in the base. The exception is a line that
-names a failure of the base, which does not expire.
+A line applies only to the change that adds it, and expires once it is in the base. `old:` lines do not expire, and
+harness/failures/accepted_lines.py reads them.
 """
 
 from __future__ import annotations
@@ -24,8 +24,6 @@ LINE = re.compile(
     r"\s+because\s+(?P<reason>\S.*)"
 )
 """A line has the form ``SYSTEM KEY [up to N%] because REASON``."""
-OF_THE_BASE = "old:"
-"""A key with this prefix names a failure that the base has too, but so rarely that the gate cannot show it."""
 OF_A_SYNC = "sync:"
 """A key with this prefix names a file or directory that the change no longer syncs to disk."""
 PLACEHOLDER = "REASON"
@@ -55,7 +53,7 @@ class Acceptance(NamedTuple):
 
 
 def read_unexpired(change: Change) -> list[Acceptance]:
-    """Return the lines that the change adds, and all that name a failure of the base. Raises UsageError."""
+    """Return the lines that the change adds. Raises UsageError."""
     file = change.root / FILE
     if not file.is_file():
         return []
@@ -67,15 +65,9 @@ def read_unexpired(change: Change) -> list[Acceptance]:
         if not line or line.startswith("#"):
             continue
         copies_seen[line] += 1
-        is_added = copies_seen[line] > copies_in_base[line]
-        if is_added or _names_old_failure(line):
+        if copies_seen[line] > copies_in_base[line]:
             acceptances.append(_parse(line, number))
     return acceptances
-
-
-def _names_old_failure(line: str) -> bool:
-    match = LINE.fullmatch(line)
-    return match is not None and match["key"].startswith(OF_THE_BASE)
 
 
 def _parse(line: str, number: int) -> Acceptance:
@@ -88,12 +80,6 @@ def _parse(line: str, number: int) -> Acceptance:
     return Acceptance(match["protocol"], match["key"], percent, match["reason"])
 
 
-def old_failures(acceptances: Iterable[Acceptance], protocol: str) -> set[str]:
-    """Return the names of the protocol's failures that these lines attribute to the base."""
-    keys = [acceptance.key for acceptance in acceptances if acceptance.protocol == protocol]
-    return {key.removeprefix(OF_THE_BASE) for key in keys if key.startswith(OF_THE_BASE)}
-
-
 def lines(content: bytes, name: str) -> list[str]:
     """Return the lines of a text file, with single spaces between the words. Raises UsageError."""
     return [" ".join(line.split()) for line in as_text(content, f"gate: {name}").splitlines()]
@@ -102,7 +88,7 @@ def lines(content: bytes, name: str) -> list[str]:
 def accept(acceptances: Iterable[Acceptance], protocol: str, finding: Finding) -> None:
     """Mark a finding as accepted, with the reason of the first line that covers it, if any does."""
     reasons = [acceptance.reason for acceptance in acceptances if acceptance.covers(protocol, finding)]
-    finding.accepted = reasons[0] if reasons else ""
+    finding.accepted = reasons[0] if reasons else finding.accepted
 
 
 def suggestion(protocol: str, finding: Finding) -> str:

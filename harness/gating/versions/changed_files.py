@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path, PurePosixPath
 
+from harness.failures import committed_records
 from harness.gating.versions import acceptance
 from harness.gating.versions.builds import digest, files_below
 from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
@@ -21,6 +22,7 @@ IGNORED_FILE = "splitbrain-ignored.txt"
 NEVER_RUN = (
     *(f"*{suffix}" for suffix in DOCUMENTATION_SUFFIXES),
     *(".github/workflows/*.yml", ".github/workflows/*.yaml", ".gitlab-ci.yml", acceptance.FILE),
+    *(f"{parents}{committed_records.DIRECTORY}/*.yaml" for parents in ("", "*/")),
     "splitbrain/splitbrain-*.whl",  # the generated workflow installs it
 )
 JUNIT_FILE = "junit.xml"

@@ -25,7 +25,6 @@ from harness.campaigns.failures.reruns import families, settings
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.results.starvation import LoadAccount
 from harness.campaigns.scheduling.work_source import Summary, WorkSource
-from harness.diagnosis.identity import Identity
 from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job, JobError
@@ -77,14 +76,8 @@ class Goal(msgspec.Struct, frozen=True):
 
     base: str | None = None
     """If this is set, short runs are directed at the code that has changed since this version."""
-    is_wanted: Callable[[RunSpec, Identity], bool] = lambda _spec, failure: not failure.is_accepted
-    """This says whether the hunt looks for a failure of this run."""
-    stops: Callable[[Job | Batch, object], bool] = lambda _job, _result: False
-    """This receives the result of every run and of every batch, and says whether to generate no more runs."""
     may_saturate: Callable[[], bool] = lambda: True
     """This says whether a run on a real cluster may now take all the CPU time that it gets."""
-    on_blocked: Callable[[float], None] = lambda _seconds: None
-    """This receives the seconds for which the runs of others have left the hunt without a cluster."""
 
 
 ANY_FAILURE = Goal()
@@ -126,10 +119,11 @@ class Scheduler(WorkSource, ABC):
         """Once the hunt has started, it keeps its files in this directory."""
         self.long_ended = 0
         self.has_failed = False
-        """This is true once a run has had a failure that the hunt looks for."""
+        """This is true once a run has had a failure that is not accepted."""
         self.is_interrupted = False
         self._goal = goal
-        self._is_stopped = False
+        self.is_stopped = False
+        """Whoever takes the results sets this if no more runs are needed."""
         self._seed = seed
         self._bounds = bounds
         self.progress = progress
@@ -222,14 +216,9 @@ class Scheduler(WorkSource, ABC):
         if is_long_run:
             self.long_ended += 1
             self._long_s += entry.elapsed_s
-            if self._is_wanted(job.spec, entry.failures):
+            if not all(failure.is_accepted for failure in entry.failures):
                 self.has_failed = True
-        if self._goal.stops(job, entry):
-            self._is_stopped = True
         return True
-
-    def _is_wanted(self, spec: RunSpec, failures: Iterable[Identity]) -> bool:
-        return any(self._goal.is_wanted(spec, failure) for failure in failures)
 
     def _settle_retry(self, job: Job, entry: Entry) -> bool:
         """Settle the observed failure that a run has retried, if any, and return whether the run counts.
@@ -255,9 +244,6 @@ class Scheduler(WorkSource, ABC):
             self.retries.abandon(job.planned.number)
         return super().attempt_ended(job, result, shared=shared)
 
-    def blocked(self, seconds: float) -> None:
-        self._goal.on_blocked(seconds)
-
     def extend(self, seconds: float) -> None:
         """Give the hunt more time, because its goal has used some or its first pass needs it."""
         self._until += seconds
@@ -268,7 +254,7 @@ class Scheduler(WorkSource, ABC):
         return self._until - time.monotonic()
 
     def is_over(self) -> bool:
-        return self._is_stopped or (self._bounds.first and self.has_failed)
+        return self.is_stopped or (self._bounds.first and self.has_failed)
 
     def within_s(self) -> float:
         left_s = self.left_s() + GRACE_SHARE * self._bounds.seconds

@@ -85,8 +85,8 @@ class SimulatedScheduler(Scheduler):
         """This maps the name of each batch in progress to the seeds that remain in its series."""
         self._batches = 0
         self._first_coverage_batch = FIRST_COVERAGE_BATCH
-        self._short_failures: Counter[tuple[str, bool]] = Counter()
-        """This counts the failed short runs by the ids of their failures, and by whether the hunt looks for them."""
+        self._short_failures: Counter[str] = Counter()
+        """This counts the failed short runs by the ids of their failures."""
         self._arcs: code_coverage.Arcs = {}
         """This maps each source file to the (from, to) pairs of lines that short runs have executed."""
         self._measured = 0
@@ -215,8 +215,6 @@ class SimulatedScheduler(Scheduler):
             self._arcs.setdefault(name, set()).update(arcs)
         for run, failures in result.failed:
             self.short_run_failed(run, failures)
-        if self._goal.stops(batch, result):
-            self._is_stopped = True
         self.progress.counted(self.short)
         remaining_seeds = self._seeds_after_batch.pop(batch.name)
         if remaining_seeds:
@@ -227,10 +225,8 @@ class SimulatedScheduler(Scheduler):
         failures = self.failures.add_short_run(run.spec, failures)
         is_accepted = bool(failures) and all(failure.is_accepted for failure in failures)
         self.short.accepted += is_accepted
-        is_wanted = self._is_wanted(run.spec, failures or [BROKEN])
-        if is_wanted:
-            self.has_failed = True
-        kinds = [(failure.id, is_wanted) for failure in failures or [BROKEN]]
+        self.has_failed |= not is_accepted
+        kinds = [failure.id for failure in failures or [BROKEN]]
         self._short_failures.update(kinds)
         repeated_max = 1 if self._bounds.first or is_accepted else REPEATED_PER_KIND
         if any(self._short_failures[kind] <= repeated_max for kind in kinds):

@@ -1,82 +1,351 @@
-"""The experiment that decides whose failure it is: its error rates, and its rounds in simulation."""
+"""The rule that decides whose failure it is, on scripted runs."""
+
+import math
+from collections import Counter
+from itertools import chain, repeat
+from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
-from benchmarks.detection.attribution import Situation, shares
-from harness.gating.attribution import ALONE, BASE, UPGRADING, ObservedRun
-from harness.gating.simulated.failures import repetitions
+from benchmarks.detection.attribution import Situation, stopped
+from harness.diagnosis.fault_types import types_in
+from harness.diagnosis.identity import Identity
+from harness.failures import accepted_lines, committed_records
+from harness.failures.known import Known
+from harness.failures.record import Record, Reproducer, Seen, failure_id
+from harness.gating.answers import Answer
+from harness.gating.attribution import Attribution
+from harness.gating.budget import Budget
+from harness.gating.failure_findings import report_cases
+from harness.gating.known_failures import BaseHistory, KnownFailures
+from harness.gating.output import summary
+from harness.gating.results.decision import CORRECT, Section
+from harness.gating.rounds import BASE, CHANGE, MIXED, UPGRADING, Backend, ObservedRun
 from harness.planning.spec import RunSpec
+from harness.storage.store import Store
+from nemeses.fault import Fault
+from tests.harness.gating.projects import git
 from tests.sample_size import sized
+from tests.text import mentions
 
-LOST = "set-full:lost"
-GATES = sized(200, 4000)
-
-
-@pytest.mark.parametrize("rate", [0.3, 0.5])
-@pytest.mark.parametrize("failures", [1, 10])
-def test_a_harmless_change_to_a_flaky_base_passes(rate, failures):
-    passed, rejected, _ = shares(Situation(rate, rate, failures), GATES, 1)
-    assert passed >= 0.9
-    assert rejected <= 0.02
+LOST, STALE = "set-full:lost", "linearizability:nonlinearizable"
+SETUP = RunSpec(name="kv", bin="kv", env="process")
+ID = failure_id("kv", LOST)
+GATES = sized(40, 1000)
+RUN_S = 10
 
 
-@pytest.mark.parametrize("is_starved", [False, True])
-def test_a_new_failure_that_seldom_recurs_does_not_pass(is_starved):
-    assert shares(Situation(0, 0.3, is_starved=is_starved), GATES, 1)[0] <= 0.05
+def under(*types):
+    faults = [
+        Fault(start_ms=1000 * number, stop_ms=1000 * number + 500, family=name, shape="one", target="one")
+        for number, name in enumerate(types, 1)
+    ]
+    return replace(SETUP, faults=faults)
 
 
-def test_a_rare_new_failure_that_a_longer_fault_makes_frequent_is_stopped():
-    assert shares(Situation(0, 0.15, longer_rate=0.8), GATES, 1)[1] >= 0.9
+def run_of(spec, *signs, **fields):
+    """Return a run whose failure followed all its faults."""
+    failures = [Identity(signs[0], also=signs[1:], faults=tuple(types_in(spec.faults)))] if signs else []
+    return ObservedRun(spec, failures=failures, **fields)
 
 
-def test_a_rare_old_failure_that_a_longer_fault_makes_frequent_passes():
-    assert shares(Situation(0.05, 0.05, longer_rate=0.8), GATES, 1)[0] >= 0.75
+class Scripted(Backend):
+    """Each arm is a function from a run's fault types to its anomalies, or a pattern whose last letter repeats."""
+
+    def __init__(self, **arms):
+        self.scripts = {arm: pattern(how) if isinstance(how, str) else how for arm, how in arms.items()}
+        self.runs, self.elapsed_s, self.others = Counter(), 0.0, []
+
+    def in_arm(self, spec, _arm):
+        return spec
+
+    def rounds_max(self, _spec):
+        return 40
+
+    def stronger(self, _run, _failure):
+        return self.others
+
+    def execute(self, specs, arms):
+        self.runs.update([*arms] * len(specs))
+        self.elapsed_s += RUN_S
+        return [{arm: run_of(spec, *self._signs(arm, spec)) for arm in arms} for spec in specs]
+
+    def _signs(self, arm, spec):
+        return self.scripts[arm](types_in(spec.faults)) if arm in self.scripts else ()
 
 
-def test_a_known_failure_that_has_become_constant_does_not_pass():
-    assert shares(Situation(0.5, 1), GATES, 1)[0] <= 0.05
+def pattern(letters):
+    remaining = chain(letters, repeat(letters[-1]))
+    return lambda _types: {"L": [LOST], "S": [STALE], "B": [LOST, STALE], ".": []}[next(remaining)]
 
 
-class Scripted(repetitions.SimulatedExperiment):
-    """Each arm fails with the seeds that it is given. The run under examination has the seed 0."""
+def after(fault):
+    return lambda types: [LOST] * (fault in types)
 
-    limits = repetitions.SHORT_RUN_ROUNDS
 
-    def __init__(self, **seeds):
-        super().__init__("")
-        self.seeds, self.rounds = seeds, 0
+def record(state="accepted", needs="kill", rate=(0, 0), **fields):
+    reproducer = Reproducer(sign=LOST, faults=[needs], failed=rate[0], runs=rate[1], spec=under(needs))
+    known = Record(id=ID, title="Lost", system="kv", key=LOST, needs=[[needs]], reproducer=reproducer)
+    return replace(known, state=state, because="it is old" * (state == "accepted"), **fields)
 
-    def round_of(self, spec, arms):
-        self.rounds += 1
-        return {
-            arm: ObservedRun(spec, anomalies=[LOST] * (spec.seed in self.seeds.get(arm, ()))) for arm in arms
-        }
 
-    def origins(self, arms):
-        return list(map(self.origin, self.attribute(ObservedRun(RunSpec(seed=0), anomalies=[LOST]), arms)))
+def gate(backend, *records, seconds=math.inf, history=None):
+    known = KnownFailures(SETUP, history or BaseHistory(), None if history else Known(records))
+    clock = (lambda: backend.elapsed_s) if seconds < math.inf else (lambda: 0.0)
+    return Attribution(backend, known, Budget(seconds, clock))
+
+
+def answer_to(attribution, *runs):
+    for run in runs or [run_of(under("kill"), LOST)]:
+        attribution.examine(run)
+    answer = Answer(summary="")
+    report_cases(attribution, attribution.cases, answer)
+    return answer
+
+
+def offers(finding):
+    return " ".join(action.text for action in summary.actions(Section("kv", CORRECT, None), finding))
 
 
 @pytest.mark.parametrize(
-    ("arms", "seeds", "expected"),
+    ("base", "change", "verdict", "if_accepted"),
     [
-        (ALONE, {}, "new"),
-        (ALONE, {"base": [30]}, "old"),
-        (ALONE, {"base": range(1, 99, 10), "change": range(2, 99, 10)}, "old"),
-        (ALONE, {"base": range(1, 99, 20), "change": range(0, 99, 2)}, "new"),
-        (UPGRADING, {}, "mixed"),
-        (UPGRADING, {"change": [0]}, "new"),
-        (UPGRADING, {"base": [30]}, "old"),
-        (
-            UPGRADING,
-            {"base": range(1, 99, 20), "change": range(3, 99, 20), "mixed": range(0, 99, 2)},
-            "mixed",
-        ),
+        (".", "L", "invalid", "invalid"),
+        ("L.", "L", "invalid", "invalid"),
+        ("S", "L", "invalid", "invalid"),
+        ("L", "L", "valid", "valid"),
+        ("....L.", "L.", "valid", "valid"),
+        (".", ".", "invalid", "valid"),
+        (".", ".L.", "invalid", "valid"),
     ],
 )
-def test_simulated_failures(arms, seeds, expected):
-    assert Scripted(**seeds).origins(arms) == [expected]
+def test_a_failure_stops_the_change_unless_the_base_has_it_about_as_often(base, change, verdict, if_accepted):
+    assert answer_to(gate(Scripted(base=base, change=change))).verdict == verdict
+    assert answer_to(gate(Scripted(base=base, change=change), record())).verdict == if_accepted
 
 
-def test_a_run_that_the_base_fails_too_is_not_repeated():
-    experiment = Scripted(**{BASE: [0]})
-    assert (experiment.origins(ALONE), experiment.rounds) == (["old"], 1)
+def test_a_failure_that_recurs_ends_the_gate_after_five_rounds():
+    attribution = gate(Scripted(change="L"))
+    [finding] = answer_to(attribution).findings
+    assert (attribution.is_decided, attribution.backend.runs[BASE]) == (True, 5)
+    assert mentions(finding.proof, "6 of 6", "none of 5")
+    assert "accept" not in offers(finding)
+
+
+def test_a_failure_that_recurs_nowhere_stops_the_change_but_not_the_hunt():
+    attribution = gate(Scripted())
+    [finding] = answer_to(attribution).findings
+    assert (finding.stops, attribution.is_decided) == (True, False)
+    assert "older" in finding.proof
+    assert f"accept {ID}" in offers(finding)
+    answer_to(attribution)
+    assert attribution.is_decided
+
+
+def test_a_later_run_of_the_base_can_still_show_it():
+    attribution = gate(Scripted())
+    assert answer_to(attribution).verdict == "invalid"
+    attribution.saw_on_base(run_of(under("kill"), LOST))
+    assert answer_to(attribution, run_of(SETUP)).verdict == "valid"
+
+
+def test_the_base_may_show_it_under_a_stronger_schedule_only():
+    backend = Scripted()
+    backend.others = [replace(under("kill"), time_limit=29)]
+    backend._signs = lambda _arm, spec: [LOST] * (spec.time_limit == 29)
+    [finding] = answer_to(gate(backend)).findings
+    assert finding.warns
+    assert f"accept {ID}" in offers(finding)
+
+
+def test_a_stronger_schedule_that_both_fail_hides_no_rise_under_the_own_one():
+    backend = Scripted()
+    backend.others = [replace(under("kill"), time_limit=29)]
+    backend._signs = lambda arm, spec: (
+        [LOST] * (spec.time_limit == 29 or (arm, backend.runs[BASE] > 2) == (CHANGE, True))
+    )
+    assert answer_to(gate(backend)).verdict == "invalid"
+
+
+@pytest.mark.parametrize("records", [[], [record()]])
+def test_an_old_failure_costs_one_comparison(records):
+    attribution = gate(Scripted(base=after("kill"), change=after("kill")), *records)
+    answer_to(attribution)
+    runs = attribution.backend.runs.total()
+    [finding] = answer_to(attribution, *[run_of(under("pause", "kill"), LOST)] * 20).findings
+    assert attribution.backend.runs.total() == runs
+    assert (finding.stops, bool(finding.accepted)) == (False, bool(records))
+
+
+@pytest.mark.parametrize(("failed_runs", "verdict"), [(5, "invalid"), (500, "valid")])
+def test_a_known_failure_is_compared_again_if_it_is_far_more_frequent_than_its_record(failed_runs, verdict):
+    backend = Scripted(change=after("pause"))
+    attribution = gate(backend, record(rate=(0, 5), failed_runs=failed_runs, runs=1000))
+    assert answer_to(attribution).verdict == "valid"
+    assert answer_to(attribution, *[run_of(under("pause", "kill"), LOST)] * 4).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("rate", "base", "verdict"), [((5, 5), ".", "invalid"), ((5, 5), ".L.", "valid"), ((1, 99), ".", "valid")]
+)
+def test_a_known_failure_is_new_if_the_base_no_longer_has_it(rate, base, verdict):
+    assert answer_to(gate(Scripted(base=base), record(rate=rate))).verdict == verdict
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+@pytest.mark.parametrize(
+    ("faults", "verdict"), [(["kill", "pause"], "invalid"), (["power-loss", "clock"], "valid")]
+)
+def test_an_old_loss_after_a_power_loss_covers_no_failure_after_a_kill(is_accepted, faults, verdict):
+    backend = Scripted(base=after("power-loss"), change=after("power-loss"))
+    attribution = gate(backend, *[record(needs="power-loss")] * is_accepted)
+    answer = answer_to(attribution, run_of(under("pause", "power-loss"), LOST), run_of(under(*faults), LOST))
+    assert answer.verdict == verdict
+    assert attribution.known.known.records[ID].needs == [["power-loss"]]
+    assert len({finding.failure for finding in answer.findings}) == 1 + (verdict == "invalid")
+
+
+def test_the_base_does_not_show_a_failure_by_faults_that_came_after_it():
+    early = ObservedRun(under("pause", "kill"), failures=[Identity(LOST, faults=("pause",))])
+    assert answer_to(gate(Scripted(base=after("kill"), change=after("kill"))), early).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("cause", "verdict"), [("disk full", "valid"), ("KeyError", "invalid")])
+def test_a_crash_of_the_base_explains_only_one_with_its_cause(cause, verdict):
+    def crashed(cause):
+        return ObservedRun(SETUP, failures=[Identity("startup:panic", crash="exited", cause=cause)])
+
+    attribution = gate(Scripted())
+    attribution.saw_on_base(crashed("disk full"))
+    assert answer_to(attribution, crashed(cause)).verdict == verdict
+
+
+@pytest.mark.parametrize(("change", "verdict"), [("L", "valid"), ("B", "invalid")])
+def test_a_further_anomaly_of_an_old_failure_is_new_if_the_change_keeps_having_it(change, verdict):
+    answer = answer_to(gate(Scripted(base="L", change=change)), run_of(under("kill"), LOST, STALE))
+    assert [finding.anomalies for finding in answer.findings if finding.stops] == [[STALE]] * (
+        verdict == "invalid"
+    )
+    assert answer.verdict == verdict
+
+
+def test_a_failure_that_only_a_repetition_shows_is_examined_too():
+    answer = answer_to(gate(Scripted(base="L", change="LS.")))
+    assert [finding.anomalies for finding in answer.findings if finding.stops] == [[STALE]]
+
+
+@pytest.mark.parametrize(("change", "verdict"), [(".", "valid"), ("..L.", "invalid")])
+def test_a_failure_that_a_lack_of_cpu_may_explain_must_recur(change, verdict):
+    starved = run_of(under("kill"), LOST, is_doubtful=True)
+    assert answer_to(gate(Scripted(change=change)), starved).verdict == verdict
+
+
+def test_a_dismissed_failure_counts_once_it_shows_with_enough_cpu():
+    starved = run_of(under("kill"), LOST, is_doubtful=True)
+    assert answer_to(gate(Scripted()), starved, run_of(under("kill"), LOST)).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("records", "verdict"), [([], "unknown"), ([record()], "valid")])
+def test_a_base_that_lacks_its_own_files_shows_nothing(records, verdict):
+    backend = Scripted(base="L", change="L")
+    backend.shared = ["requirements.txt"]
+    answer = answer_to(gate(backend, *records))
+    assert answer.verdict == verdict
+    assert ("requirements.txt" in answer.undecided) == (not records)
+
+
+def test_the_return_of_a_fixed_failure_is_a_regression():
+    [finding] = answer_to(gate(Scripted(change="L"), record("fixed"))).findings
+    assert finding.stops
+    assert mentions(finding.text, "Regression", ID)
+
+
+@pytest.mark.parametrize(("faults", "verdict"), [(["kill"], "valid"), ([], "invalid")])
+def test_a_line_of_an_earlier_release_accepts_a_failure_under_faults(tmp_path, faults, verdict):
+    (tmp_path / accepted_lines.FILE).write_text(f"kv old:{LOST} because it is old\n")
+    attribution = gate(Scripted(), *accepted_lines.read_all(tmp_path))
+    assert answer_to(attribution, run_of(under(*faults), LOST)).verdict == verdict
+
+
+def test_one_failure_gets_two_minutes_and_all_get_a_third_of_the_budget():
+    backend = Scripted()
+    attribution = gate(backend, seconds=600)
+    attribution.examine(run_of(SETUP, LOST))
+    assert backend.elapsed_s == 120
+    for number in range(20):
+        attribution.examine(run_of(SETUP, f"check:{number}"))
+    assert 120 < backend.elapsed_s <= 200 + RUN_S
+
+
+@pytest.mark.parametrize(
+    ("arms", "origin"),
+    [({}, "mixed"), ({CHANGE: "L."}, "new"), ({BASE: "..L."}, "old"), ({BASE: "L.", MIXED: "L"}, "mixed")],
+)
+def test_the_origins_of_a_failed_upgrade(arms, origin):
+    attribution = gate(Scripted(**arms))
+    assert [*map(attribution.origin, attribution.examine(run_of(under("kill"), LOST), UPGRADING))] == [origin]
+
+
+@pytest.fixture
+def repository(tmp_path, monkeypatch):
+    """Return the history of a base, the commit before it, and one after it."""
+    monkeypatch.chdir(tmp_path)
+    git(tmp_path, "init", "--quiet")
+    commits = []
+    for message in "abc":
+        git(tmp_path, "commit", "--quiet", "--allow-empty", f"--message={message}")
+        commits.append(git(tmp_path, "rev-parse", "HEAD"))
+    return BaseHistory(Store(tmp_path / "store"), tmp_path, commits[1]), commits[0], commits[2]
+
+
+@pytest.mark.needs("git")
+def test_an_open_failure_is_known_only_from_the_history_of_the_base(repository):
+    history, earlier, later = repository
+    for seen, verdict in [
+        (Seen("2027", earlier), "valid"),
+        (Seen("2027", later), "invalid"),
+        (Seen("2027", history.commit, has_changes=True), "invalid"),
+    ]:
+        Known(store=history.store).save(record("open", first=seen, last=seen))
+        assert answer_to(gate(Scripted(), history=history)).verdict == verdict
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(("base", "verdict"), [("L", "valid"), (".", "invalid")])
+def test_the_next_gate_knows_a_recorded_failure_only_if_the_base_has_shown_it(repository, base, verdict):
+    history, *_ = repository
+    first = gate(Scripted(base=base), history=history)
+    answer_to(first, run_of(replace(under("kill"), version="/copy"), LOST))
+    first.remember()
+    assert Known.load(history.store).records[ID].reproducer.spec == under("kill")
+    assert answer_to(gate(Scripted(), history=history)).verdict == verdict
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(
+    ("state", "is_added", "is_retried"),
+    [("fixed", False, True), ("accepted", True, True), ("accepted", False, False)],
+)
+def test_a_hunt_begins_with_fixed_failures_and_those_that_the_change_accepts(
+    repository, state, is_added, is_retried
+):
+    history, *_ = repository
+    committed_records.write(history.root, record(state))
+    before = history.before if is_added else Path.read_bytes
+    known = KnownFailures(SETUP, BaseHistory(history.store, history.root, history.commit, before))
+    assert [rerun.record.id for rerun in known.reruns(SETUP)] == [ID] * is_retried
+
+
+@pytest.mark.parametrize(
+    ("situation", "least", "most"),
+    [
+        (Situation(0.3, 0.3, failures=10), 0, 0.05),
+        (Situation(0.05, 0.05, longer_rate=0.8), 0, 0.1),
+        (Situation(0, 0.02), 1, 1),
+        (Situation(0, 0.3, is_starved=True), 0.85, 1),
+        (Situation(0.5, 1), 0.9, 1),
+    ],
+)
+def test_how_often_a_change_is_stopped(situation, least, most):
+    assert least <= stopped(situation, GATES, 1) <= most

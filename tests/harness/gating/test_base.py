@@ -10,11 +10,11 @@ import msgspec
 import pytest
 
 from harness.gating.answers import Answer
+from harness.gating.attribution import Attribution
 from harness.gating.gate import ChangeGate, affected_protocols
 from harness.gating.results.decision import CHECKED, EXERCISED, SLOWER, Decision
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.failures import base_checks
-from harness.gating.simulated.failures.repetitions import FailureOrigins
 from harness.gating.simulated.upgrades import deployment
 from harness.gating.versions import acceptance
 from harness.gating.versions.change import Change
@@ -251,7 +251,12 @@ def test_a_decision_of_the_previous_release_opens():
 @pytest.mark.usefixtures("only_the_hunt")
 def test_a_withdrawn_promise_can_be_accepted(project, monkeypatch):
     # These stale reads break the remaining guarantees too, which would end the gate before the base's checks.
-    monkeypatch.setattr(FailureOrigins, "is_new", lambda _, spec, _sign: spec.checks_from is not None)
+    examine = Attribution.examine
+    monkeypatch.setattr(
+        Attribution,
+        "examine",
+        lambda self, run, **how: examine(self, run, **how) if run.spec.checks_from else [],
+    )
     stale = CORRECT.replace(
         "if self.id == self.primary:", "if self.id == self.primary or self.data.is_read(body):"
     )

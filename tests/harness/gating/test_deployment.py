@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.attribution import RoundLimits
 from harness.gating.simulated.upgrades import deployment, process_upgrades, simulated_upgrades
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
@@ -75,7 +74,7 @@ def ask(
 
 @pytest.fixture
 def deploy(tmp_path, monkeypatch):
-    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT_RUN_ROUNDS", RoundLimits(2, 3, 8))):
+    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT_RUN_ROUNDS", 2)):
         monkeypatch.setattr(simulated_upgrades, name, runs)
 
     def answer(*edits: str, old: tuple[str, ...] = (), **arguments) -> Answer:

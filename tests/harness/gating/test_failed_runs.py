@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from checkers.result import Tolerated
 from harness.executing.entries.workload_totals import CheckedScope
-from harness.gating.answers import Answer, Finding, SourceRange, merge_by_cause
+from harness.gating.answers import Answer, Finding, SourceRange
 from harness.gating.output import reports
 from harness.gating.real.asking import tolerated_events
 from harness.gating.real.executing.runs import RealRun
@@ -23,20 +23,14 @@ from tests.harness.diagnosis.real_runs import ERROR, dead_node
 from tests.harness.gating.test_summary import UNATTRIBUTED, decided, printed
 from tests.text import mentions
 
-SIGNS = ("progress:dead-node", "startup:panic", "progress:no-progress-after-heal")
-
-
-def findings_of_one_crash(directory, **fields):
-    runs = [dead_node(directory / "a")] * 2 + [dead_node(directory / "b", anomaly="no-progress-after-heal")]
-    found = [finding_of_run(run, sign, f"Found: {SUBJECT}.") for run, sign in zip(runs, SIGNS, strict=True)]
-    return [replace(one, **fields) for one in found]
+SIGN = "progress:dead-node"
 
 
 @pytest.mark.parametrize("is_undecided", [False, True])
 def test_every_output_opens_with_the_node_and_only_files_for_tools_have_identifiers(tmp_path, is_undecided):
     level = "warning" if is_undecided else "failure"
-    found = merge_by_cause(findings_of_one_crash(tmp_path, level=level, is_undecided=is_undecided))
-    assert len(found) == 1
+    found = [replace(finding_of_run(dead_node(tmp_path / "a"), SIGN, f"Found: {SUBJECT}."), level=level)]
+    found[0].is_undecided = is_undecided
     decision = decided(
         {CORRECT: Answer(summary="", findings=found, limitations=[UNATTRIBUTED] * is_undecided)}
     )
@@ -45,25 +39,11 @@ def test_every_output_opens_with_the_node_and_only_files_for_tools_have_identifi
     verdict = next(line for line in printed(decision).splitlines() if line.startswith(decision.headline))
     for opening in (verdict, markdown.splitlines()[2], page.split('class="reason">')[1].partition("<")[0]):
         assert mentions(opening, "power loss", "n0 could not start", ERROR)
-    assert not any(sign in text for sign in SIGNS for text in (markdown, printed(decision), page))
-    assert mentions(reports.junit(decision), *SIGNS)
+    assert not any(SIGN in text for text in (markdown, printed(decision), page))
+    assert mentions(reports.junit(decision), SIGN)
     assert json.loads((tmp_path / "gate.json").read_text())["sections"][0]["answer"]["findings"][0][
         "anomalies"
     ]
-
-
-def test_a_merged_finding_keeps_each_accepting_line_and_another_error_stays_apart(tmp_path):
-    found = findings_of_one_crash(tmp_path, level="warning", is_undecided=True)
-    found = [replace(one, key=f"old:{sign}") for one, sign in zip(found, SIGNS, strict=True)]
-    other = finding_of_run(
-        dead_node(tmp_path / "c", "exited with status 1: out of memory"), SIGNS[0], "Other."
-    )
-    merged = merge_by_cause([*found, replace(other, level="warning")])
-    assert len(merged) == 2
-    markdown = reports.markdown(
-        decided({CORRECT: Answer(summary="", findings=merged, limitations=[UNATTRIBUTED])})
-    )
-    assert mentions(markdown, *(f"old:{sign}" for sign in SIGNS))
 
 
 def test_a_cluster_that_did_not_start_is_told_by_its_error(tmp_path):

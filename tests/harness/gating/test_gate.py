@@ -96,14 +96,20 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_failure_of_the_base_is_only_a_warning(project, monkeypatch):
+def test_a_failure_of_the_base_is_recorded_and_can_be_accepted(project, monkeypatch, call):
     monkeypatch.setattr(correctness, "RUNS_MIN", 2)  # most runs show the failure
     project.commit(PROTOCOL)
     project.edit(PROTOCOL.replace("self.writes += 1", "self.writes = self.writes + 1"))
     called = project.gate("--minutes=30")
     assert called.code == 0, called
     assert {finding["level"] for finding in project.findings()} == {"warning"}
-    assert mentions(called.out.splitlines()[-2], "weak", "base's own")
+    ids = {finding["failure"] for finding in project.findings() if finding["may_be_old"]}
+    assert ids
+    assert mentions(" ".join(called.out.split()), *(f"known accept {name} " for name in ids))
+    assert call("known", "accept", *ids, "--because=it is old").code == 0
+    again = project.gate("--minutes=30")
+    assert again.code == 0, again
+    assert "it is old" in {finding["accepted"] for finding in project.findings()}
 
 
 @pytest.mark.usefixtures("only_the_hunt")

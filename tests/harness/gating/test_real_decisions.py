@@ -2,35 +2,35 @@
 
 import math
 from contextlib import nullcontext
+from dataclasses import replace
 from itertools import chain, cycle, repeat
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from checkers.result import Result
 from harness.comparing.sides import WORST_UNANSWERED
+from harness.diagnosis.fault_types import types_in
 from harness.diagnosis.identity import Identity
 from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.attribution import BASE, CHANGE
-from harness.gating.output import reports
+from harness.gating.budget import Budget
+from harness.gating.failure_findings import report_cases
+from harness.gating.known_failures import BaseHistory
 from harness.gating.real.asking import costs
 from harness.gating.real.asking.deployment import Deployments, mixed_exceptions
-from harness.gating.real.executing.runs import RealRun, Runs
-from harness.gating.real.failures.findings import report_cases
-from harness.gating.real.failures.repetitions import Attribution
+from harness.gating.real.executing import runs as real_runs
+from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import Choices, Subject
-from harness.gating.results.decision import CORRECT, Section
 from harness.gating.simulated.upgrades.deployment import MIXED_VERSIONS_KEY
 from harness.gating.versions import acceptance
-from harness.gating.versions.change import Change
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
-from harness.running.recording.resource_use import Use
 from nemeses.fault import Fault
 from tests.text import mentions
 
@@ -39,10 +39,7 @@ SPEC = RunSpec(name="kv", bin="/bin/true", env="process")
 
 
 class Scripted:
-    """Stands in for ``Runs``. ``script`` gets "base", "change" or the upgrade's variant, and returns fields.
-
-    No run has a verdict in the search for a frequent schedule, which test_rare_failures.py covers.
-    """
+    """Stands in for ``Runs``. ``script`` gets "base", "change" or the upgrade's variant, and returns fields."""
 
     until = math.inf
 
@@ -56,12 +53,7 @@ class Scripted:
     def has_time(self):
         return len(self.ended) < self.most
 
-    def pairs_that_fit(self, _ended):
-        return 1
-
     def execute(self, specs, *_order, **_options):
-        if "search-1" in specs:
-            return [RealRun(spec, unknown="not scripted") for spec in specs.values()]
         found = list(map(self._run, specs.values()))
         self.ended += found
         return found
@@ -74,32 +66,32 @@ class Scripted:
                 [Fault(start_ms=1, stop_ms=2, family=family, shape=shape, target="all")],
             )
         variants = [fault.shape for fault in spec.faults if fault.family == "upgrade"]
-        return RealRun(
+        run = RealRun(
             spec, **self.script(variants[0] if variants else "base" if spec.upgrade_from else "change")
         )
+        faults = tuple(types_in(spec.faults))
+        return replace(run, failures=[Identity(failure.sign, faults=faults) for failure in run.failures])
 
 
-def bench_of(script, accepted=(), most=math.inf):
-    subject, runs = Subject(SPEC, "/"), Scripted(script, most)
-    return Bench(
-        subject, Prepared(SearchSpace(SPEC, ["g-set"], {})), runs, Attribution(subject, runs, accepted, str)
-    )
+def bench_of(script, most=math.inf):
+    prepared = Prepared(SearchSpace(SPEC, ["g-set"], {}))
+    return Bench.of(Subject(SPEC, "/"), prepared, Scripted(script, most), BaseHistory(), Budget())
 
 
 def failing(**patterns):
     """In a pattern, L and S are the two anomalies, B is both, and ? no verdict. Its last letter repeats."""
     letters = {name: chain(pattern, repeat(pattern[-1])) for name, pattern in patterns.items()}
     fields = {
-        key: {"anomalies": signs}
+        key: {"failures": [Identity(sign) for sign in signs]}
         for key, signs in {"L": [LOST], "S": [STALE], "B": [STALE, LOST], ".": []}.items()
     }
     return lambda name: fields.get(next(letters.get(name, repeat("."))), {"unknown": "no time"})
 
 
-def attributed(bench, *anomalies, **fields):
-    bench.examine(RealRun(SPEC, anomalies=anomalies or [LOST], **fields))
+def attributed(bench):
+    bench.examine(RealRun(SPEC, failures=[Identity(LOST)]))
     answer = Answer(summary="")
-    report_cases(bench.attribution, bench.cases, answer)
+    report_cases(bench.attribution, bench.attribution.cases, answer)
     return answer
 
 
@@ -108,182 +100,18 @@ def inquiry(until=math.inf):
 
 
 @pytest.mark.parametrize(
-    ("base", "change", "verdict", "if_accepted"),
+    ("lacking", "effective", "is_checked"),
     [
-        (".", "L", "invalid", "invalid"),
-        ("L.", "L", "invalid", "invalid"),
-        ("S", "L", "invalid", "invalid"),
-        (".", "L.L.L.L.L.L.L.L.", "invalid", "invalid"),
-        ("L", "L", "valid", "valid"),
-        ("....L.", "L.", "valid", "valid"),
-        (".", ".", "unknown", "valid"),
-        (".", ".L.", "unknown", "valid"),
-        ("?", "L", "unknown", "unknown"),
+        (["bite"], 1, True),
+        (["bite", "stats"], 1, True),
+        (["bite"], 0, False),
+        (["bite", "set-full"], 1, False),
     ],
 )
-def test_attribution(base, change, verdict, if_accepted):
-    assert attributed(bench_of(failing(base=base, change=change))).verdict == verdict
-    assert attributed(bench_of(failing(base=base, change=change), [LOST])).verdict == if_accepted
-
-
-def test_an_old_failure_hides_no_new_one():
-    [finding] = attributed(bench_of(failing(base="S", change="B")), STALE, LOST).findings
-    assert finding.stops
-    assert finding.anomalies == [LOST]
-    bench = bench_of(failing(base="LLLLLL.", change="L"))
-    assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
-
-
-def test_a_base_that_always_fails_needs_one_pair_for_each_further_failure():
-    bench = bench_of(failing(base="L", change="L"))
-    for pairs in (6, 7):
-        assert attributed(bench).verdict == "valid"
-        assert len(bench.runs.ended) == 2 * pairs
-
-
-def test_failures_with_one_anomaly_are_counted_together():
-    bench = bench_of(failing(base=".", change=("L.L.L.L." + "." * 32) * 4))
-    verdicts = [attributed(bench).verdict for _ in range(4)]
-    assert (verdicts[0], verdicts[-1]) == ("unknown", "invalid")
-    assert len(set(bench.cases)) == 1
-
-
-def test_pairs_that_run_at_once_are_all_counted():
-    bench = bench_of(failing(change="L"))
-    bench.runs.pairs_that_fit = lambda _: 3
-    assert attributed(bench).verdict == "invalid"
-    [case] = bench.cases
-    assert (case.total.failed[BASE], case.total.failed[CHANGE], case.total.rounds) == (0, 6, 6)
-
-
-def light(**fields):
-    spec = RunSpec(env="process", nodes=3, upgrade_from=fields.pop("upgrade_from", None))
-    return RealRun(spec, entry=SimpleNamespace(use=Use(60, 1, 1)), **fields)
-
-
-@pytest.mark.parametrize(("without_verdict", "pairs"), [(2, 5), (3, 1)])
-def test_only_many_runs_without_a_verdict_leave_a_single_pair(without_verdict, pairs):
-    runs = Runs(Admission(10), Path(), math.inf)
-    ended = [light(unknown="too slow" * (number < without_verdict)) for number in range(10)]
-    assert runs.pairs_that_fit(ended) == pairs
-
-
-@pytest.mark.parametrize(("crash", "pairs"), [("", 1), ("log not found", 5)])
-def test_a_starved_base_slows_only_the_repetitions_of_an_outage(crash, pairs):
-    runs = Runs(Admission(10), Path(), math.inf)
-    starved_base = light(upgrade_from="/", is_doubtful=True)
-    assert runs.pairs_that_fit([light(**crashed(crash)), starved_base]) == pairs
-
-
-def crashed(reason, sign="progress:dead-node"):
-    return {"anomalies": [sign], "failures": [Identity(sign, crash=reason)]}
-
-
-@pytest.mark.parametrize(
-    ("of_base", "verdict"),
-    [
-        (crashed("OSError: disk full"), "valid"),
-        (crashed("OSError: disk full", "startup:panic"), "valid"),
-        (crashed("KeyError: term"), "unknown"),
-        (crashed(""), "unknown"),
-    ],
-)
-def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, verdict):
-    bench = bench_of(failing())
-    bench.attribution.saw_on_base(RealRun(SPEC, **of_base))
-    failures = crashed("OSError: disk full")["failures"]
-    assert attributed(bench, failures[0].sign, failures=failures).verdict == verdict
-
-
-@pytest.mark.parametrize(("reason", "origin"), [("OSError: disk full", "old"), ("KeyError", "undecided")])
-def test_a_constant_crash_of_the_base_explains_only_itself(reason, origin):
-    bench = bench_of(lambda _: crashed("OSError: disk full"))
-    bench.examine(RealRun(SPEC, **crashed(reason)))
-    assert list(map(bench.attribution.origin, bench.cases)) == [origin]
-
-
-def test_a_crash_whose_reason_varies_is_still_new():
-    reasons = map(chr, range(ord("g"), ord("z")))
-    bench = bench_of(lambda name: crashed(f"panic {next(reasons) * 5}") if name == "change" else {})
-    bench.examine(RealRun(SPEC, **crashed("panic")))
-    assert bench.has_new_failure
-
-
-@pytest.mark.parametrize(("accepted", "verdict"), [([], "unknown"), ([LOST], "valid")])
-def test_a_failure_of_both_is_undecided_if_the_base_lacks_its_own_files(accepted, verdict):
-    bench = bench_of(failing(base="L", change="L"), accepted)
-    bench.attribution.shared = ["requirements.txt"]
-    answer = attributed(bench)
-    [finding] = answer.findings
-    assert (answer.verdict, finding.key) == (verdict, acceptance.OF_THE_BASE + LOST)
-    assert mentions(finding.text, "requirements.txt", "--build")
-
-
-@pytest.mark.parametrize(
-    ("reason", "verdict"), [("IndexError: entry 52", "valid"), ("KeyError: term", "unknown")]
-)
-def test_a_line_accepts_a_rare_crash_only_for_its_reason(reason, verdict):
-    def answer(crash, accepted=()):
-        [failure] = crashed(crash)["failures"]
-        return attributed(bench_of(failing(), accepted), failure.sign, failures=[failure])
-
-    [suggested] = answer("IndexError: entry 7").findings
-    assert answer(reason, [suggested.key.removeprefix(acceptance.OF_THE_BASE)]).verdict == verdict
-
-
-@pytest.mark.parametrize(("base", "is_elsewhere"), [(".", True), ("L", False)])
-def test_a_finding_says_if_the_base_failed_only_outside_the_repetitions(base, is_elsewhere):
-    bench = bench_of(failing(base=base))
-    bench.attribution.saw_on_base(RealRun(SPEC, anomalies=[LOST]))
-    answer = attributed(bench)
-    [finding] = answer.findings
-    assert answer.verdict == "valid"
-    assert ("another run" in finding.text) == is_elsewhere
-
-
-def test_a_failure_of_the_base_makes_a_pass_weak():
-    assert attributed(bench_of(failing(base="L", change="L"))).weak
-    assert attributed(bench_of(failing(), [LOST])).weak
-    assert attributed(bench_of(failing()), is_doubtful=True).weak
-
-
-@pytest.mark.parametrize("pairs", range(5))
-def test_no_line_accepts_a_failure_that_looked_new_when_time_ran_out(pairs):
-    answer = attributed(bench_of(failing(change="L"), [LOST], 2 * pairs))
-    assert (answer.verdict, answer.findings[0].key) == ("unknown", "")
-
-
-def test_a_side_effect_that_the_base_lacks_matters_if_it_recurs():
-    for change, verdict in (("S", "valid"), ("SSSSSSBS", "unknown"), ("B", "invalid")):
-        bench = bench_of(failing(base="S", change=change))
-        assert attributed(bench, STALE, LOST, side_effects=[LOST]).verdict == verdict
-
-
-@pytest.mark.parametrize(("base", "counted", "is_named"), [("S", LOST, True), (".", STALE, False)])
-def test_the_counts_of_a_side_effect_name_it(base, counted, is_named):
-    def outcome(name):
-        result = failing(base=base, change="B")(name)
-        return {**result, "side_effects": [LOST]} if name == "change" else result
-
-    [finding] = attributed(bench_of(outcome), STALE, LOST, side_effects=[LOST]).findings
-    assert finding.anomalies == [counted]
-    assert (counted in finding.proof) == is_named
-
-
-def test_a_starved_run_is_excused_only_if_it_never_recurs():
-    assert attributed(bench_of(failing()), is_doubtful=True).verdict == "valid"
-    assert attributed(bench_of(failing()), is_doubtful=True, outlasts_slowdown=True).verdict == "unknown"
-    assert attributed(bench_of(failing(change="L.")), is_doubtful=True).verdict == "unknown"
-
-
-def test_the_suggested_line_still_counts_once_it_is_in_the_base(tmp_path):
-    section = Section("kv", CORRECT, attributed(bench_of(failing())))
-    line = list(reports.console_lines(section))[-1].partition(".txt: ")[2].replace("REASON", "it is known")
-    (tmp_path / acceptance.FILE).write_text(f"{line}\nkv cpu up to 50% because of checksums\n")
-    lines = acceptance.read_unexpired(Change(tmp_path, tmp_path))
-    assert len(lines) == 1
-    assert acceptance.old_failures(lines, "kv") == {LOST}
-    assert not acceptance.old_failures(lines, "other")
+def test_a_run_without_a_verdict_counts_only_if_its_history_was_checked(lacking, effective, is_checked):
+    entry = SimpleNamespace(fault_effects={"disk": FaultEffects(effective=effective)})
+    results = [Result("valid", "progress"), *(Result("unknown", name) for name in lacking)]
+    assert real_runs._only_fell_short_of_plan(entry, results) == is_checked
 
 
 @pytest.mark.parametrize(
@@ -331,13 +159,13 @@ def test_an_upgrade_without_a_verdict_gets_one_more_try(pattern, verdict):
 @pytest.mark.parametrize(("recurs", "verdict"), [(False, "valid"), (True, "invalid")])
 def test_an_upgrade_that_failed_without_cpu_is_attributed_like_any_other_failure(recurs, verdict):
     failures = chain([True], repeat(recurs))
-    starved = {"anomalies": [LOST], "is_doubtful": True}
+    starved = {"failures": [Identity(LOST)], "is_doubtful": True}
     deployments = Deployments(
         bench_of(lambda name: starved if name in ("rolling", "mixed") and next(failures) else {})
     )
     deployments.run(inquiry())
     answer = deployments.answer([])
-    assert (answer.verdict, len(answer.findings), bool(answer.weak)) == (verdict, 1, not recurs)
+    assert (answer.verdict, len(answer.findings)) == (verdict, 1)
 
 
 def test_a_new_failure_ends_the_other_questions():
@@ -377,9 +205,9 @@ def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(chang
     bench = bench_of(failing(rollback="L", change=change))
     deployments = Deployments(bench, ["rollback"])
     deployments.run(inquiry())
-    [finding] = deployments.answer([]).findings
-    assert finding.key == ("" if is_a_bug else "rollback")
-    assert (sum(bool(run.anomalies) for run in bench.runs.ended) > 1) == is_a_bug
+    assert [finding.key for finding in deployments.answer([]).findings] == ["rollback"] * (not is_a_bug)
+    assert bench.has_new_failure == is_a_bug
+    assert (sum(bool(run.failures) for run in bench.runs.ended) > 1) == is_a_bug
 
 
 @pytest.mark.parametrize(
@@ -465,7 +293,7 @@ def test_a_slowdown_ends_the_gate_only_after_the_first_turn_of_the_hunt(monkeypa
     questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), [], str)
     monkeypatch.setattr(questions, "_run_upgrades", lambda *_: None)
     monkeypatch.setattr(questions, "_compare_costs", slower)
-    hunt = SimpleNamespace(run=lambda _: None, await_first_turn=first_turn)
+    hunt = SimpleNamespace(run=lambda _: None, first_turn=SimpleNamespace(wait=first_turn))
     questions._hunt_and_compare(hunt, bench, Deployments(bench), {})
     assert seen == order
     assert bench.runs.admission.is_closed

@@ -40,7 +40,8 @@ RARE = Finding(
     text="This failure is too rare to tell.",
     symptom="After a power loss, n0 could not start: bad checksum in wal/0003.",
     level="warning",
-    key="old:startup:panic",
+    failure="3cc8e1f",
+    may_be_old=True,
     run="run",
     is_undecided=True,
 )

@@ -2,85 +2,58 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor, wait
 from itertools import islice
 from threading import Event
 
 from msgspec.structs import replace
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.output.html_report import campaign_report
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.jobs import Batch, Job
 from harness.executing.planned_run import Limits
-from harness.failures.known import Known
 from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.budget import FIRST_TURN_SHARE, QUESTION_S
+from harness.gating.change_hunt import ChangeHunt, QuietProgress, tolerated_by, warnings_of
+from harness.gating.failure_findings import report_cases
 from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.failures.findings import report_cases
-from harness.gating.real.failures.frequency_search import USUAL_S
 from harness.gating.real.shared_state import Bench
-from harness.gating.real.versions.system_and_budget import HUNT_SHARE
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
-from harness.gating.results.minimum_work import FIRST_TURN_SHARE, ExtraTime
-from harness.gating.simulated.failures.correctness import QuietProgress, tolerated_by, warnings_of
-from harness.hunting.orchestration import open_runner
+from harness.gating.rounds import ALONE, USUAL_S
 from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE
 from harness.hunting.scheduling.application_scheduler import ApplicationScheduler
 from harness.hunting.scheduling.real_scheduler import RealScheduler
 from harness.hunting.scheduling.scheduler import Bounds, Goal
 from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
-from harness.storage.store import Store
 from nemeses import registry as nemeses
 from splitbrain_io.console import console
 from splitbrain_io.english import count, listing
 
 RUNS_MIN = 2
 """However short the budget is, a pass needs this many runs that have a verdict and a fault that took effect."""
-ATTRIBUTION_THREADS_MAX = 256
-"""This many failed runs can wait for their repetitions, each in its own thread."""
 NEXT_RUN_MARGIN_S = 30.0
 """The next run is assumed to take at most twice as long as the last one, plus this many seconds."""
-ATTRIBUTION_SHARE = 0.25
-"""However far the hunt is extended, it leaves this share of the gate's extra time for attribution."""
 
 
-class RealHunt:
-    """A hunt that ends at the first new failure. It uses the clusters that attribution and other questions leave."""
+class RealHunt(ChangeHunt):
+    """A hunt that ends at the first new failure that recurs. It uses the clusters that other questions leave."""
 
     def __init__(self, inquiry: Inquiry, bench: Bench) -> None:
         self.may_saturate = False
         """This becomes true once the other questions have their measurements, which a saturating run would spoil."""
         self.runs: list[RealRun] = []
-        self._had_first_turn = Event()
+        self.first_turn = Event()
         """This is set after ``FIRST_TURN_SHARE`` of the budget and ``RUNS_MIN`` runs, or when the hunt ends."""
         self._inquiry = inquiry
         self._bench = bench
         self._limitations: list[Limitation] = []
-        self._waited_s = 0.0
-        """The hunt has been left without a cluster for this long."""
-
-        budget_s = inquiry.left_s()
-        self.scheduler = self._create_scheduler(budget_s)
-        self._runner = open_runner(
-            self.scheduler, Store(inquiry.directory), CampaignFailures(Known()), Limits()
-        )
-        self._extra_time = ExtraTime(self.scheduler)
-        self._began = time.monotonic()
-        self._until = inquiry.until
-        """The hunt ends at this monotonic time, unless it needs extra time for its minimum work."""
-        self._spare_s = max(0.0, budget_s - HUNT_SHARE * bench.subject.seconds)
-        """The hunt has this much time beyond its share. Only longer waits for a cluster extend the hunt."""
-        self._attribution_threads = ThreadPoolExecutor(ATTRIBUTION_THREADS_MAX, "splitbrain-attribution")
-        self._attributions: list[Future[None]] = []
-        """Each failed run has one of these futures, which ends once its failures are attributed."""
+        self.scheduler = self._create_scheduler(inquiry.left_s())
+        super().__init__(self.scheduler, bench.attribution, inquiry.directory, Limits())
 
     def _create_scheduler(self, budget_s: float) -> ApplicationScheduler | RealScheduler:
         bench = self._bench
@@ -89,12 +62,7 @@ class RealHunt:
         prepared = replace(bench.prepared, space=space)
         bounds = Bounds(budget_s, clusters=bench.runs.admission)
         progress = QuietProgress(space, console(), budget_s)
-        goal = Goal(
-            is_wanted=lambda _spec, _failure: False,  # Only attribution can tell whether a failure matters.
-            stops=self._stops_after,
-            may_saturate=lambda: self.may_saturate,
-            on_blocked=self._make_up_for_waiting,
-        )
+        goal = Goal(may_saturate=lambda: self.may_saturate)
         seed = self._inquiry.seed
         scheduler: ApplicationScheduler | RealScheduler
         is_application = bool(space.turns)  # Only an application has this list of faults on its services.
@@ -106,98 +74,57 @@ class RealHunt:
         return scheduler
 
     def run(self, copies: Copies | None) -> None:
-        """Hunt, and wait until the failures are attributed."""
-        with self._attribution_threads, self._bench.runs.stopping_on_error():
+        bench = self._bench
+        with bench.runs.stopping_on_error():
             try:
-                self._hunt(copies)
+                if bench.subject.is_runtime and not bench.has_failed:
+                    self._test_runtime()
+                if not self.is_over():
+                    self.take_turn(CopyPool(copies) if copies else 1)
             finally:
-                self._had_first_turn.set()
-            for attribution in self._attributions:
-                attribution.result()
-
-    def await_first_turn(self) -> None:
-        """In another thread, wait until the hunt has had its first turn, and its failures are attributed."""
-        self._had_first_turn.wait()
-        wait(tuple(self._attributions))
-
-    def _hunt(self, copies: Copies | None) -> None:
-        if self._bench.subject.is_runtime and not self._bench.has_failed:
-            self._test_runtime()
-        if self._must_stop:
-            self._runner.finish()
-            return
-        workers = CopyPool(copies) if copies else 1
-        try:
-            self._runner.run(workers)
-        except KeyboardInterrupt:
-            self._runner.finish()
-            raise
+                self.first_turn.set()
+            self.runner.finish()
 
     def _test_runtime(self) -> None:
         """Execute the fixed runs that precede the hunt if the change edits the runtime."""
         specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
         for run in self._bench.runs.execute(specs, together=1):
-            self._add_run(run)
+            self.runs.append(run)
+            self._bench.examine(run)
             if run.unknown and not self._bench.has_failed:
                 subject = f"the run {run.directory.name} had no verdict"
                 self._limitations.append(Limitation(Kind.RUN_MISSING, subject, "run the gate again"))
 
-    @property
-    def _must_stop(self) -> bool:
+    def observed(self, entry: Entry) -> RealRun:
+        self.runs.append(RealRun.of(entry, self.runner.folder))
+        return self.runs[-1]
+
+    def is_over(self) -> bool:
         return self._bench.has_failed or not self._bench.runs.has_time()
 
-    def _stops_after(self, _job: Job | Batch, result: object) -> bool:
-        """Take note of a job that has ended, and return whether the hunt must stop."""
-        if isinstance(result, Entry):
-            self._add_run(RealRun.of(result, self._runner.folder))
-            next_run_s = 2 * result.elapsed_s + NEXT_RUN_MARGIN_S
-            self._extra_time.adjust(self._extra_time_wanted_s(), next_run_s)
-        first_turn_s = FIRST_TURN_SHARE * self._bench.subject.seconds
-        elapsed_s = time.monotonic() - self._began
-        if self._runs_that_tested_faults >= RUNS_MIN and elapsed_s >= first_turn_s:
-            self._had_first_turn.set()
-        return self._must_stop
+    def _examine(self, result: object) -> None:
+        super()._examine(result)
+        self._bench.stop_if_failed()
+        has_had_time = self.hunted_s >= FIRST_TURN_SHARE * self._bench.subject.seconds
+        if has_had_time and self._runs_that_tested_faults >= RUNS_MIN:
+            self.first_turn.set()
 
-    def _add_run(self, run: RealRun) -> None:
-        """Keep a run that has ended. If it has failed, another thread attributes its failures."""
-        self.runs.append(run)
-        if run.anomalies:
-            attribution = self._attribution_threads.submit(self._attribute, run)
-            self._attributions.append(attribution)
-
-    def _attribute(self, run: RealRun) -> None:
-        with self._bench.runs.stopping_on_error():
-            self._bench.examine(run)
-
-    @property
-    def _latest_end(self) -> float:
-        """The monotonic time beyond which the hunt is never extended."""
-        return self._bench.runs.until - ATTRIBUTION_SHARE * self._bench.subject.minimum_work.extra_s
-
-    def _make_up_for_waiting(self, waited_s: float) -> None:
-        """Extend the hunt after it was left without a cluster, so that it keeps its share of the budget."""
-        self._waited_s += waited_s
-        owed_s = waited_s - self._spare_s
-        self._spare_s = max(0.0, self._spare_s - waited_s)
-        available_s = self._latest_end - self._until
-        added_s = max(0.0, min(owed_s, available_s))
-        self._until += added_s
-        self.scheduler.extend(added_s)
-
-    def _extra_time_wanted_s(self) -> float:
-        """Return all the extra time that the hunt may have if it lacks work that a pass needs, and otherwise zero."""
+    def extra_time(self) -> tuple[float, float]:
+        """The hunt leaves enough of the gate's extra time to repeat a failure of its last run."""
         minimum_work = self._bench.subject.minimum_work
         lacks_fault_types = minimum_work.requires_fault_runs and bool(self._untried_fault_types())
         lacks_valid_runs = self._valid_runs < max(1, minimum_work.runs)
-        lacks_tested_faults = self._runs_that_tested_faults < RUNS_MIN
-        if not (lacks_fault_types or lacks_valid_runs or lacks_tested_faults):
-            return 0.0
-        regular_time_left_s = self.scheduler.within_s() - self._extra_time.granted_s
-        return max(0.0, self._latest_end - time.monotonic() - regular_time_left_s)
+        lacks_work = lacks_fault_types or lacks_valid_runs or self._runs_that_tested_faults < RUNS_MIN
+        last = self.runs[-1].entry if self.runs else None
+        available_s = self._bench.runs.until - QUESTION_S / 2 - self._inquiry.until
+        return max(0.0, available_s) if lacks_work else 0.0, 2 * (
+            last.elapsed_s if last else 0
+        ) + NEXT_RUN_MARGIN_S
 
     @property
     def _valid_runs(self) -> int:
-        return sum(run.is_valid for run in self.runs)
+        """The number of runs that have passed, or had only accepted failures."""
+        return sum(run.is_valid or bool(run.entry and run.entry.is_accepted) for run in self.runs)
 
     @property
     def _runs_that_tested_faults(self) -> int:
@@ -216,7 +143,7 @@ class RealHunt:
         variants = first_pass_of_application or space.nemesis or space.faults
         fault_types = dict.fromkeys(_type_of(variant) for variant in variants)
         left_out = set(nemeses.SIMULATED)
-        if tried := self._runner.state.tried:
+        if tried := self.runner.state.tried:
             left_out.update(tried.dropped)
         return [name for name in fault_types if name not in left_out and not is_upgrade(name)]
 
@@ -232,12 +159,12 @@ class RealHunt:
     def answer(self) -> Answer:
         """Return what the hunt and the attribution of all failures have shown."""
         bench = self._bench
-        state = self._runner.state
+        state = self.runner.state
         runs_with_verdict = sum(not run.unknown for run in self.runs)
         answer = Answer(
             summary=self._summary(),
             brief=f"No new failure in {count(runs_with_verdict, 'run')} on real clusters.",
-            report=str(campaign_report(self._runner.folder)) if state.runs else "",
+            report=str(campaign_report(self.runner.folder)) if state.runs else "",
         )
         if bench.is_rejected:
             skipped.add_early_end(answer)
@@ -254,7 +181,9 @@ class RealHunt:
         answer.notable = list(tolerated_events.notable([*self.runs, *paired_runs_of_change], pairs))
         if bench.base_failure:
             answer.findings.append(_base_failure_finding(bench.base_failure))
-        report_cases(bench.attribution, bench.cases, answer)
+        report_cases(
+            self.attribution, [case for case in self.attribution.cases if case.arms == ALONE], answer
+        )
         return answer
 
     def _summary(self) -> str:
@@ -265,11 +194,6 @@ class RealHunt:
         if self._bench.has_failed:
             return "The change failed before the search for failures began."
         return "The search for failures made no run."
-
-    @property
-    def _hunted_s(self) -> float:
-        """The seconds since the hunt began, without those in which it had no cluster."""
-        return time.monotonic() - self._began - self._waited_s
 
     def _below_minimum_work(self) -> Iterator[Limitation]:
         """Yield a limitation for each part of the minimum work that the hunt has not done."""
@@ -283,9 +207,9 @@ class RealHunt:
             )
             subject = f"{runs} tried {listing(untried)}"
             yield minimum_work.shortfall(
-                subject, share_done, self._hunted_s, is_required=minimum_work.requires_fault_runs
+                subject, share_done, self.hunted_s, is_required=minimum_work.requires_fault_runs
             )
-        yield from minimum_work.lack_of_runs(self._valid_runs, self._hunted_s)
+        yield from minimum_work.lack_of_runs(self._valid_runs, self.hunted_s)
 
     def _first_doubt(self) -> list[Limitation]:
         """Return the first of the doubts, if there is any. One suffices to leave the answer open."""
@@ -293,7 +217,7 @@ class RealHunt:
 
     def _doubts(self) -> Iterator[Limitation]:
         """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure."""
-        state = self._runner.state
+        state = self.runner.state
         for entry in state.runs:
             could_not_run = entry.failed or entry.refused
             if could_not_run:
@@ -308,7 +232,7 @@ class RealHunt:
         tested = self._runs_that_tested_faults
         if tested < RUNS_MIN:
             subject = f"{count(tested, 'run')} tested faults, and a pass needs {RUNS_MIN}"
-            yield self._bench.subject.minimum_work.shortfall(subject, tested / RUNS_MIN, self._hunted_s)
+            yield self._bench.subject.minimum_work.shortfall(subject, tested / RUNS_MIN, self.hunted_s)
         if not self._valid_runs:
             yield Limitation(Kind.NO_VERDICT, "no run was valid in the search for failures")
 
@@ -316,16 +240,16 @@ class RealHunt:
 def _verdict_of(run: RealRun) -> str:
     if run.unknown:
         return "unknown"
-    return "invalid" if run.anomalies else "valid"
+    return "invalid" if run.failures else "valid"
 
 
 def _base_failure_finding(base: RealRun) -> Finding:
     """Return the warning that the base has failed in this run, which had no faults."""
     nodes = count(base.spec.nodes, "node")
     text = f"The base fails without faults, on {nodes}, so the change was tested alone."
-    signature = base.anomalies[0] if base.anomalies else ""
+    signature = base.failures[0].sign if base.failures else ""
     finding = finding_of_run(base.directory, signature, text, base.why)
-    return replace(finding, level="warning", cause="")
+    return replace(finding, level="warning")
 
 
 def _had_effective_fault(entry: Entry) -> bool:

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 
 from harness.errors import one_line
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.attribution import UPGRADING, FailureCase
+from harness.gating.attribution import FailureCase
+from harness.gating.failure_findings import finding_of, report_cases
 from harness.gating.real.executing.runs import RealRun, plain_run
-from harness.gating.real.failures.findings import finding_of, report_cases
 from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
+from harness.gating.rounds import UPGRADING
 from harness.gating.simulated.upgrades.deployment import MIXED_VERSIONS_KEY
 from harness.hunting.recipes.real import bare_quorums
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS
@@ -80,7 +81,7 @@ class Deployments:
 
         for name, run in self._runs.items():
             is_already_found = _acceptance_key(name) in self._breaks
-            if run.anomalies and not is_already_found and not self._is_change_stopped():
+            if run.failures and not is_already_found and not self._is_change_stopped():
                 self._attribute(name, run)
 
     def _execute(self, specs: dict[str, RunSpec]) -> dict[str, RealRun]:
@@ -128,24 +129,30 @@ class Deployments:
         if key in self._accepted_keys and self._new_version_passes_alone(run):
             # An intended break needs no proof, whose repetitions would take the time of the hunt.
             text = f"{upgrade} failed where the new version alone passed."
-            finding = finding_of_run(run.directory, run.anomalies[0], text, run.why)
+            finding = finding_of_run(run.directory, run.failures[0].sign, text, run.why)
             self._breaks[key] = replace(finding, key=key)
             return
-        for case in self._bench.attribute(run, UPGRADING):
-            origin = self._bench.attribution.origin(case)
+        attribution = self._bench.attribution
+        for case in attribution.examine(run, UPGRADING):
+            if case.arms != UPGRADING:  # A repetition of the new version had it, and the hunt reports it.
+                continue
+            origin = attribution.origin(case)
             if origin == "mixed":
-                self._breaks[key] = finding_of(case, f"{upgrade} fails where each version alone passes.", key)
+                text = f"{upgrade} fails where each version alone passes."
+                self._breaks[key] = replace(finding_of(attribution, case, text), key=key)
             elif origin == "new":  # This is no incompatibility, so no line accepts it.
-                self._breaks[NO_KEY] = finding_of(
-                    case, f"{upgrade} fails, and so does the new version alone."
-                )
+                text = f"{upgrade} fails, and so does the new version alone."
+                self._breaks[NO_KEY] = finding_of(attribution, case, text)
             else:
                 self._other_cases.append(case)
+        self._bench.stop_if_failed()
 
     def _new_version_passes_alone(self, run: RealRun) -> bool:
         alone = self._bench.subject.on_change(run.spec)
         specs = {f"change-{number}": with_timing(alone, number) for number in range(CONTROLS)}
         controls = self._bench.runs.execute(specs)
+        for control in controls:
+            self._bench.examine(control)
         return all(control.is_valid for control in controls)
 
     def answer(self, unmixed: Iterable[RealRun]) -> Answer:
@@ -185,7 +192,7 @@ class Deployments:
             upgrade = _words(name, run)
             if run.unknown:
                 yield Limitation(Kind.NOT_COMPARABLE, f"{upgrade} could not be checked: {run.unknown}")
-            elif run.anomalies and self._bench.has_new_failure and not self._other_cases:
+            elif run.failures and self._bench.has_new_failure and not self._other_cases:
                 yield Limitation(Kind.UNATTRIBUTED, f"{upgrade} failed, but so does the new version alone")
 
 

@@ -54,7 +54,7 @@ class FirstRuns:
         if evidence is not None:
             evidence.check_failed_base()
         bench.base_failure = base
-        bench.attribution.has_base = False
+        bench.attribution.backend.has_base = False
         say(one_line(f"the base fails without faults, so the change is tested alone: {base.why}"))
         bench.examine(change)
 

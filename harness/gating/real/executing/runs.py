@@ -21,11 +21,11 @@ from checkers.runs.fault_effect import FaultEffect
 from checkers.runs.stats import Stats
 from harness.campaigns.dask.project_copies import CopyPool, Task
 from harness.comparing.sides import figures_of
-from harness.diagnosis.repeated_lines import repeated_lines
+from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.entries.starved_failures import is_doubtful, outlasts_slowdown
+from harness.executing.entries.starved_failures import is_doubtful
 from harness.executing.executor import Executor, Priority
 from harness.executing.jobs import (
     Batch,
@@ -36,8 +36,8 @@ from harness.executing.jobs import (
     with_report,
 )
 from harness.executing.worker_pool import LocalPool, warm_server
-from harness.gating.attribution import ObservedRun
 from harness.gating.real.executing.client_files import observed
+from harness.gating.rounds import ObservedRun
 from harness.hunting.search_space.space import SearchSpace, trial_nodes
 from harness.hunting.search_space.workload_ranking import telling
 from harness.planning.spec import RunSpec
@@ -46,15 +46,11 @@ from harness.storage import node_data
 from nemeses.schedule import Schedule
 
 NO_START = "startup:failed"
-"""A run has this anomaly if its cluster did not start."""
+"""A run has this anomaly if its cluster did not start. Other clusters may have caused that."""
 RATE_MAX = 100.0
 """A plain run sends at most this many requests per second."""
 PAIR = 2
 """A comparison needs this many clusters, one for each version."""
-CLUSTERS_MAX = 10
-"""A question usually has at most this many clusters. They hold five pairs, the fewest that prove a failure new."""
-WITHOUT_VERDICT_SHARE = 0.25
-"""If more than this share of some runs has no verdict, the next ones execute one pair at a time."""
 
 
 @dataclass(frozen=True)
@@ -68,7 +64,7 @@ class RealRun(ObservedRun):
 
     @property
     def is_valid(self) -> bool:
-        return not (self.anomalies or self.unknown)
+        return not (self.failures or self.unknown)
 
     @classmethod
     def of(cls, entry: Entry, parent: Path) -> RealRun:
@@ -80,23 +76,18 @@ class RealRun(ObservedRun):
             # Pin the recorded faults, so that a repetition gets the same ones. This works only if all are healed.
             schedule = Schedule.load(directory / SCHEDULE_FILE)
             spec = replace(spec, nemesis=[], swarm=0, faults=list(schedule.faults))
-        worst_first = sorted(entry.anomalies, key=lambda signature: signature != entry.sign)
         results: Sequence[Result] = ()
-        if entry.verdict != "valid":
+        if entry.verdict == "unknown":
             with suppress(UsageError):
                 results = recorded_results(directory)
         return cls(
             spec,
             directory,
-            anomalies=worst_first if entry.verdict == "invalid" else (),
+            failures=entry.failures,
             unknown=entry.brief if entry.verdict == "unknown" else "",
             why=entry.why,
-            side_effects=[signature for failure in entry.failures for signature in failure.also],
             is_doubtful=is_starved,
-            outlasts_slowdown=outlasts_slowdown(entry),
-            failures=entry.failures,
             is_checked=_only_fell_short_of_plan(entry, results),
-            repeated_lines=repeated_lines(directory, results),
             figures=figures_of(parent, entry),
             entry=entry,
         )
@@ -113,23 +104,6 @@ def _only_fell_short_of_plan(entry: Entry, results: Sequence[Result]) -> bool:
     if not had_fault or not unsatisfied_checkers:
         return False
     return unsatisfied_checkers <= {FaultEffect.name, Stats.name}
-
-
-def _were_crowded(ended: Sequence[ObservedRun]) -> bool:
-    """Return whether these runs suggest that too many clusters ran at once.
-
-    The first run of ``ended`` is the one whose failure is being repeated.
-    """
-    runs_without_verdict = [run for run in ended if not run.counts]
-    if len(runs_without_verdict) > WITHOUT_VERDICT_SHARE * len(ended):
-        return True
-    runs_of_base = [run for run in ended if run.spec.upgrade_from]
-    is_base_starved = any(run.is_doubtful for run in runs_of_base)
-    if not is_base_starved:
-        return False
-    # A starved base can fail for lack of CPU, which would make the same failure of the change look old.
-    repeated_run = ended[0]
-    return not repeated_run.is_definite  # A slow machine cannot cause a definite failure.
 
 
 class Workers(LocalPool):
@@ -237,12 +211,6 @@ class Runs:
             self.stop()
             raise
 
-    def pairs_that_fit(self, ended: Sequence[ObservedRun]) -> int:
-        """Return how many pairs like the first run of ``ended`` should run at once. The others repeated it."""
-        if _were_crowded(ended):
-            return 1
-        return max(1, self.admission.at_once(ended[0].spec) // PAIR)
-
     def execute(
         self, specs: Mapping[str, RunSpec], together: int = PAIR, priority: Priority = Priority.COMPARISON
     ) -> list[RealRun]:
@@ -276,7 +244,9 @@ class Runs:
         if isinstance(result, Entry):
             run = RealRun.of(result, self._directory)
         elif result.at_start:
-            run = RealRun(spec, directory, anomalies=[NO_START], why=result.message)
+            run = RealRun(
+                spec, directory, failures=[Identity(NO_START)], why=result.message, is_doubtful=True
+            )
         else:
             run = RealRun(spec, directory, unknown=result.message, why=result.message)
         client_files = self.pool.client_files.pop(name, frozenset())

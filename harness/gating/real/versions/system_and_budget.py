@@ -7,22 +7,19 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from harness.gating.known_failures import restart_if_upgrade
 from harness.gating.real.changed_lines.breakpoints import LineBreakpoints
 from harness.gating.real.changed_lines.python_marks import Marks
 from harness.gating.real.versions.used_files import Evidence
 from harness.gating.results.minimum_work import FAULT_RUNS, MinimumWork
 from harness.gating.versions.builds import Build, Order
 from harness.planning.spec import RunSpec
-from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
-from nemeses.fault import Fault
 
 MINUTES = 10.0
 """This is the default budget for a real system."""
 STACK_MINUTES = 30.0
 """This is the default budget for a Compose stack."""
-HUNT_SHARE = 0.5
-"""The hunt has clusters during at least this share of the budget."""
 
 
 @dataclass(frozen=True)
@@ -66,6 +63,8 @@ class Subject:
     """This is the base's own client file, if the change edits something that the client uses."""
     builds: Sequence[tuple[Order, Build]] = ()
     """With these orders, other machines can repeat the builds of the versions. A stack has none."""
+    original_file: str = ""
+    """If ``spec`` names a copy of a Compose file, this is the one in the working tree."""
 
     @property
     def minimum_work(self) -> MinimumWork:
@@ -79,7 +78,6 @@ class Subject:
             budget_s=60 * minutes,
             requires_runs=True,
             requires_fault_runs=chosen_fault_runs is not None or minutes >= default_minutes,
-            hunt_share=HUNT_SHARE,
         )
 
     @property
@@ -97,13 +95,9 @@ class Subject:
 
     def on_change(self, run: RunSpec) -> RunSpec:
         """Return a run for the new version alone. Its nodes restart where they would have changed their version."""
-        faults = [_restart_if_upgrade(fault) for fault in run.faults]
+        faults = [restart_if_upgrade(fault) for fault in run.faults]
         return replace(self.unmarked(run), upgrade_from=None, faults=faults)
 
     def on_base(self, run: RunSpec) -> RunSpec:
         """Return a run for the base alone. Its nodes start on the old version, and stay on it."""
         return replace(self.on_change(run), upgrade_from=self.base, system=self.base_client or run.system)
-
-
-def _restart_if_upgrade(fault: Fault) -> Fault:
-    return replace(fault, family="restart", shape="explicit") if is_upgrade(fault.family) else fault

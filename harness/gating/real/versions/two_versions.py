@@ -136,7 +136,7 @@ class TwoVersions:
         names = self._names_in_repository([spec.system])
         if not names:
             raise UsageError(f"gate: --system: {spec.system} is no source file of {root}")
-        compose_name = names[0]
+        compose_name, original_file = names[0], spec.system
         if command is None:
             base = self._commit
             new_build = Build(root)
@@ -149,6 +149,7 @@ class TwoVersions:
             spec = replace(spec, system=str(new_compose_file))
 
         subject = with_ready_base(spec, base, choices)
+        subject.original_file = original_file
         project, _, _ = sources(spec)
         assert project is not None
         stack = stack_files(project, self._files, new_build)

@@ -39,7 +39,7 @@ class ProtocolComparison(NamedTuple):
 
 def differing_runs(inquiry: Inquiry, hunter: ChangeHunter) -> int | None:
     """Count the runs of a hunt that differed from the base. If few did, look for a difference in timing."""
-    if not hunter.origins.base_is_complete:
+    if not hunter.has_base:
         return None
     differing = hunter.scheduler.differing
     if differing >= DIFFERING_MIN:

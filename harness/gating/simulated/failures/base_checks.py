@@ -27,7 +27,6 @@ from harness.planning.version_loader import system_at
 from harness.planning.versions import source_of
 from harness.running.replay import load_spec
 from harness.storage import run_reader
-from harness.storage.store import Store
 from splitbrain_io.english import count
 
 RELAXED = "relaxed-checks"
@@ -66,24 +65,23 @@ class BaseChecks:
             _add_misfit(answer, why)
         return answer
 
-    def hunted(
-        self, inquiry: Inquiry, changed: Sequence[Edit], store: Store, *, base_is_complete: bool
-    ) -> Answer:
-        """Retry the known failures in ``store`` and hunt, both under the base's checks."""
+    def hunted(self, inquiry: Inquiry, changed: Sequence[Edit], *, base_is_complete: bool) -> Answer:
+        """Retry the known failures and hunt, both under the base's checks."""
         answer = self.listed()
         spec = msgspec.structs.replace(inquiry.spec, checks_from=inquiry.base)
         inquiry = replace(inquiry, spec=spec, seed=inquiry.seed + SEED_OFFSET)
         try:
-            hunter = correctness.hunt(inquiry, store, base_is_complete=base_is_complete, changed=changed)
+            hunter = correctness.hunt(inquiry, base_is_complete=base_is_complete, changed=changed)
         except (UsageError, HarnessError) as e:
             _add_misfit(answer, str(e))
             return answer
-        run = None if hunter.new_failure is None else hunter.directory_of(hunter.new_failure)
+        run = None if hunter.new_failure is None else hunter.new_failure.run.directory
         is_relaxed = run is not None and not _fails_own_checks(run)
         misfit = _misfit(run) if run and is_relaxed else ""
         entries = (entry for entry in hunter.runner.entries.values() if entry.number > FIRST_RERUN_NUMBER)
         broken = next((entry.why for entry in entries if entry.failed or entry.refused), "")
         if misfit or (broken and not run):
+            hunter.runner.finish()
             _add_misfit(answer, misfit or broken)
             return answer
         # A failure that a line may accept must not become a known failure of later hunts.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -9,43 +10,38 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.reruns import is_rerun
 from harness.campaigns.output.html_report import campaign_report
-from harness.campaigns.results import campaign_limitations
-from harness.campaigns.results.hunt_coverage import SHORT, Tried
-from harness.campaigns.results.journal import TREND_FILE
-from harness.diagnosis.identity import Identity
+from harness.campaigns.results.hunt_coverage import SHORT
 from harness.errors import HarnessError, UsageError
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.entries.workload_totals import overall
-from harness.executing.jobs import Batch, Job
+from harness.executing.jobs import attempt, standalone_job
 from harness.executing.planned_run import Limits
-from harness.failures.known import Known
 from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
-from harness.gating.attribution import OLD_FAILURES
-from harness.gating.results.failed_runs import SUBJECT, describe_anomaly, finding_of_run
-from harness.gating.results.minimum_work import ExtraTime, MinimumWork
+from harness.gating.attribution import Attribution, FailureCase
+from harness.gating.change_hunt import ChangeHunt, QuietProgress, tolerated_by, warnings_of
+from harness.gating.failure_findings import finding_of, report_cases
+from harness.gating.known_failures import KnownFailures
+from harness.gating.results.failed_runs import describe_anomaly
+from harness.gating.results.minimum_work import MinimumWork
+from harness.gating.rounds import CHANGE, ObservedRun
 from harness.gating.simulated.cause import explanation
-from harness.gating.simulated.failures.repetitions import FailureOrigins
+from harness.gating.simulated.failures.repetitions import SimulatedBackend, in_version, signatures_of
 from harness.gating.simulated.failures.settings_read_by_change import read_settings
 from harness.gating.versions.edits import Edit
-from harness.hunting.display import HuntProgress
-from harness.hunting.orchestration import open_runner
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.scheduling.scheduler import Bounds, Goal
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.varied_settings import open_settings
 from harness.hunting.simulating.execute_short_runs import ABORTED
 from harness.inspecting.inspection import record_blame, record_steps
-from harness.limitations import LESS_LOAD, SEED, Effect, Kind, Limitation, having
+from harness.limitations import LESS_LOAD, Kind, Limitation
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrink
 from harness.storage.steps_file import Blame
-from harness.storage.store import Store
 from splitbrain_io.console import console, say
 from splitbrain_io.english import count, listing
 
@@ -65,22 +61,16 @@ EXPLAIN_S = 30.0
 """The search for the edit that causes a new failure takes at most this many seconds."""
 
 
-class ChangeHunter:
+class ChangeHunter(ChangeHunt):
     """A hunt in simulation that ends at the first failure which the change has introduced."""
 
     def __init__(
-        self,
-        inquiry: Inquiry,
-        store: Store,
-        *,
-        base_is_complete: bool,
-        is_new: bool,
-        changed: Sequence[Edit] = (),
+        self, inquiry: Inquiry, *, base_is_complete: bool, is_new: bool, changed: Sequence[Edit]
     ) -> None:
-        """Prepare a hunt that first retries the known failures in ``store``, and favours the ``changed`` code.
+        """Prepare a hunt that favours the ``changed`` code.
 
         ``base_is_complete`` says that the base's runs use nothing that the change edits. ``is_new`` says that the
-        base lacks the protocol. Unless there is a complete base to compare with, every failure counts as new.
+        base lacks the protocol. Unless there is a complete base to compare with, every unknown failure is new.
         """
         prepared = prepare(inquiry.spec, inquiry.until)
         self.read_settings = read_settings(changed, open_settings(prepared.space))
@@ -89,51 +79,47 @@ class ChangeHunter:
         space = replace(prepared.space, focused_settings=tuple(sorted(focused_settings)))
         prepared = replace(prepared, space=space)
 
-        self.origins = FailureOrigins(inquiry.base, base_is_complete=base_is_complete and not is_new)
-        self.aborted = ""
-        """If a run was aborted, this says which one and why."""
-        self.new_failure: Entry | None = None
-        """This is the first run with a failure that the change has introduced."""
-        self.old_failures: dict[str, Entry] = {}
-        """This maps each anomaly that the base has too to the first run that showed it."""
-
-        known_failures = CampaignFailures(Known.load(store), [space.base], is_hunt=True)
+        self.has_base = base_is_complete and not is_new
+        self.minimum = MinimumWork()
+        """The hunt must do this much work. There is no minimum until ``resume`` begins its second turn."""
+        self._aborted_run = ""
+        self._first_deadline = inquiry.until
         bounds = Bounds(inquiry.left_s(), first=True)
         progress = QuietProgress(space, console(), bounds.seconds)
-        base = None if is_new else inquiry.base
-        goal = Goal(base, is_wanted=self._is_new, stops=self._record_result)
+        goal = Goal(None if is_new else inquiry.base)
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         """This counts the results of the short runs. The runner has an entry for each long run."""
-        self.runner = open_runner(self.scheduler, Store(inquiry.directory), known_failures, LONG_RUN_LIMITS)
-
-        self.minimum = MinimumWork()
-        """The hunt must do this much work. There is no minimum until ``resume`` begins its second turn."""
-        self.hunted_s = 0.0
-        """The hunt has run for this many seconds, without the pause between its turns."""
-        self._began = time.monotonic()
-        self._extra_time = ExtraTime(self.scheduler)
-        self._first_deadline = inquiry.until
+        backend = SimulatedBackend(inquiry.base, has_base=self.has_base)
+        known = KnownFailures(space.base, inquiry.history)
+        attribution = Attribution(backend, known, inquiry.budget, inquiry.directory, inquiry.note)
+        super().__init__(self.scheduler, attribution, inquiry.directory, LONG_RUN_LIMITS)
 
     def run(self, inquiry: Inquiry) -> None:
-        """Hunt until the time is up, a new failure is found, or a run is aborted."""
-        uses_dask = bool(inquiry.copies)
-        workers = inquiry.pool() if uses_dask else inquiry.jobs
-        try:
-            self.runner.run(workers)
-        except KeyboardInterrupt:
-            self.runner.finish()
-            raise
+        """Hunt until the time is up, a new failure is found, or a run is aborted. Then give each failure files."""
+        self.take_turn(inquiry.pool() or inquiry.jobs)
+        for case in self.attribution.cases:
+            if not case.run.has_files:
+                job = standalone_job(case.run.spec, inquiry.directory, f"failure-{case.failure.id}")
+                attempt(job)
+                case.shown[CHANGE] = dataclasses.replace(case.run, directory=Path(job.folder))
 
     def resume(self, inquiry: Inquiry, minimum: MinimumWork) -> None:
         """Continue the hunt until the new inquiry's deadline, or longer if it needs that to reach the ``minimum``."""
         self.minimum = minimum
-        self._began = time.monotonic() - self.hunted_s
         self.scheduler.extend(inquiry.until - self._first_deadline)
-        self._adjust_extra_time()
-        # The first turn is in the trend file as if it were a whole hunt. The second will record both turns.
-        (self.runner.folder.parent / TREND_FILE).unlink()
         self.run(inquiry)
+
+    @property
+    def new_failure(self) -> FailureCase | None:
+        """The first failure that the change has introduced."""
+        return next(filter(self.attribution.is_new, self.attribution.cases), None)
+
+    @property
+    def aborted(self) -> str:
+        """If a run was aborted, this says which one and why."""
+        short_run = self.short.unknowns.get(ABORTED)
+        return f"seed {short_run.seed}: {short_run.why}" if short_run else self._aborted_run
 
     @property
     def valid_runs(self) -> int:
@@ -141,52 +127,29 @@ class ChangeHunter:
 
     @property
     def invalid_runs(self) -> int:
-        return self.short.invalid + _count_long_runs(self.runner.state.runs, "invalid")
+        long_runs = (entry for entry in self.runner.entries.values() if not is_rerun(entry.number))
+        return self.short.invalid + _count_long_runs(long_runs, "invalid")
 
     def directory_of(self, entry: Entry) -> Path:
         """Return the directory of one of the hunt's runs."""
         return self.runner.folder / entry.folder
 
-    def _is_new(self, spec: RunSpec, failure: Identity) -> bool:
-        return not failure.is_accepted and self.origins.is_new(spec, failure.sign)
+    def observed(self, entry: Entry) -> ObservedRun:
+        directory = self.directory_of(entry)
+        if entry.verdict == "unknown" and not entry.undecided:  # It ended before its checks.
+            self._aborted_run = f"{directory}: {entry.why}"
+        spec = _spec_of(directory) if entry.failures else self.scheduler.space.base
+        unknown = entry.brief if entry.verdict == "unknown" else ""
+        return ObservedRun(spec, directory, entry.failures, unknown, entry.why)
 
-    def _record_result(self, job: Job | Batch, result: object) -> bool:
-        """Record the result of a run or of a batch of short runs, and return whether the hunt must end."""
-        aborted_short_run = self.short.unknowns.get(ABORTED)
-        if aborted_short_run:
-            self.aborted = f"seed {aborted_short_run.seed}: {aborted_short_run.why}"
-        if isinstance(result, Entry):
-            self._record_run(job.spec, result)
-        self.hunted_s = time.monotonic() - self._began
-        self._adjust_extra_time()
-        return bool(self.aborted) or self.new_failure is not None
+    def is_over(self) -> bool:
+        return bool(self.aborted) or self.attribution.is_decided
 
-    def _record_run(self, spec: RunSpec, entry: Entry) -> None:
-        undecided_checker = entry.undecided
-        ended_before_checks = entry.verdict == "unknown" and not undecided_checker
-        if ended_before_checks:
-            self.aborted = f"{self.directory_of(entry)}: {entry.why}"
-        elif entry.verdict == "invalid" and not entry.is_accepted:
-            is_new = self.origins.is_new(spec, entry.sign)
-            if not is_new:
-                self.old_failures.setdefault(entry.sign, entry)
-            elif self.new_failure is None:
-                self.new_failure = entry
-
-    def _adjust_extra_time(self) -> None:
-        """Allow extra time for as long as the hunt has too few valid runs to be conclusive."""
+    def extra_time(self) -> tuple[float, float]:
         needed_runs = self.minimum.runs
         if not self.minimum.requires_runs:
             needed_runs = min(needed_runs, RUNS_MIN)
-        extra_s = self.minimum.extra_s if self.valid_runs < needed_runs else 0.0
-        self._extra_time.adjust(extra_s, next_run_s=BATCH_S)
-
-
-class QuietProgress(HuntProgress):
-    """Shows a hunt's progress, but does not announce failures, because it is not yet known whether they are new."""
-
-    def announce(self, entry: Entry, failure: Identity | None) -> None:
-        pass
+        return self.minimum.extra_s if self.valid_runs < needed_runs else 0.0, BATCH_S
 
 
 def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
@@ -194,15 +157,10 @@ def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
 
 
 def hunt(
-    inquiry: Inquiry,
-    store: Store,
-    *,
-    base_is_complete: bool,
-    is_new: bool = False,
-    changed: Sequence[Edit] = (),
+    inquiry: Inquiry, *, base_is_complete: bool, is_new: bool = False, changed: Sequence[Edit] = ()
 ) -> ChangeHunter:
-    """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
-    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
+    """Retry the known failures, then hunt until the time is up or a new failure is found."""
+    hunter = ChangeHunter(inquiry, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
     hunter.run(inquiry)
     return hunter
 
@@ -214,45 +172,45 @@ def answer(
 
     A new failure is first minimized, and traced to the ``changed`` code.
     """
-    findings = []
-    if hunter.new_failure is not None:
-        findings.append(_investigate_new_failure(inquiry, hunter, hunter.new_failure, changed))
-    findings += [_old_failure_warning(hunter, entry) for entry in hunter.old_failures.values()]
-    state = hunter.runner.state
-    if remembers:
-        hunter.runner.failures.remember(hunter.runner.folder)
-    report = campaign_report(hunter.runner.folder)
+    hunter.runner.finish()
     checked_runs = hunter.valid_runs + hunter.invalid_runs
-    return Answer(
+    new_failure = hunter.new_failure
+    found = Answer(
         summary=_summary(hunter),
         brief=f"No new failure in {count(checked_runs, 'simulated run')} with faults.",
-        findings=findings,
-        report=str(report),
-        tolerated=tolerated_by(state.tried),
-        limitations=_limitations(hunter, inquiry.jobs) if hunter.new_failure is None else [],
+        findings=[_investigate_new_failure(inquiry, hunter, new_failure, changed)] if new_failure else [],
+        tolerated=tolerated_by(hunter.runner.state.tried),
+        limitations=[] if new_failure else _limitations(hunter, inquiry.jobs),
     )
+    others = [case for case in hunter.attribution.cases if case is not new_failure]
+    report_cases(hunter.attribution, others, found)
+    if remembers:
+        hunter.attribution.remember()
+    else:
+        found.findings = [replace(finding, may_be_old=False) for finding in found.findings]
+    found.report = str(campaign_report(hunter.runner.folder))
+    return found
 
 
 def _investigate_new_failure(
-    inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]
+    inquiry: Inquiry, hunter: ChangeHunter, case: FailureCase, changed: Sequence[Edit]
 ) -> Finding:
     """Minimize a new failure, look for the edit that causes it, write the run's report, and return the finding."""
-    run = hunter.directory_of(entry)
-    description = entry.meaning or describe_anomaly(entry.sign)
-    say(f"Found a new failure: {description}.")
+    run, failure = case.run.directory, case.failure
+    say(f"Found a new failure: {describe_anomaly(failure.sign)}.")
     inquiry.note("minimizing the failure and looking for its cause")
     minimized = _minimize(run, inquiry.jobs)
     if minimized is None:
         record_steps(run)
-    finding = finding_of_run(run, entry.sign, f"New failure: {SUBJECT}.", entry.why)
+    finding = finding_of(hunter.attribution, case)
 
-    if hunter.origins.base_is_complete:
+    if hunter.has_base:
         # Minimizing may have led to a run that fails on the base too. Such a run cannot show which edit is harmful.
         explained_run = run
-        if minimized is not None and not hunter.origins.fails_on_base(_spec_of(minimized)):
+        if minimized is not None and not signatures_of(in_version(_spec_of(minimized), inquiry.base)):
             explained_run = minimized
         deadline = time.monotonic() + EXPLAIN_S
-        cause = explanation.explain(_spec_of(explained_run), entry.sign, inquiry.base, changed, deadline)
+        cause = explanation.explain(_spec_of(explained_run), failure.sign, inquiry.base, changed, deadline)
         cause_lines = cause.lines()
         finding.proof = cause_lines[0]
         finding.details += cause_lines
@@ -298,18 +256,6 @@ def _mark_harmful_step(run: Path, cause: explanation.Cause) -> bool:
     return record_blame(run, blame)
 
 
-def _old_failure_warning(hunter: ChangeHunter, entry: Entry) -> Finding:
-    is_undecided = entry.sign in hunter.origins.undecided
-    if is_undecided:
-        text = "The base has this failure too, but perhaps less often."
-    else:
-        text = "The base has this failure too, so it does not stop the change."
-    finding = finding_of_run(hunter.directory_of(entry), entry.sign, text)
-    finding.level = "warning"
-    finding.is_undecided = is_undecided
-    return finding
-
-
 def _summary(hunter: ChangeHunter) -> str:
     """Return the sentences that say what a hunt has checked."""
     sentences = []
@@ -321,7 +267,7 @@ def _summary(hunter: ChangeHunter) -> str:
     if hunter.scheduler.differing:
         differing = count(hunter.scheduler.differing, "run")
         sentences.append(f"In at least {differing}, a node behaved differently from the base.")
-    elif hunter.new_failure is None and hunter.origins.base_is_complete:
+    elif hunter.new_failure is None and hunter.has_base:
         sentences.append("No node was seen to send or store anything that the base would not.")
     return " ".join(sentences)
 
@@ -361,12 +307,6 @@ def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
         could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
         if could_not_run and not is_rerun(entry.number):
             return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
-    if hunter.origins.undecided:
-        subject = "a failure may be more frequent than on the base"
-        return Limitation(Kind.PERHAPS_MORE_FREQUENT, subject, f"try another {SEED}")
-    if hunter.origins.has_new:  # A failure was found to be new, but no stored run shows it.
-        subject = "a run failed, but not when it was repeated; the protocol is probably not deterministic"
-        return Limitation(Kind.UNATTRIBUTED, subject)
     valid_runs = hunter.valid_runs
     if valid_runs < RUNS_MIN:
         needed_runs = max(RUNS_MIN, hunter.minimum.runs) if hunter.minimum.requires_runs else RUNS_MIN
@@ -380,8 +320,6 @@ def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
 
 
 def _reasons_for_weak_pass(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:
-    if hunter.old_failures:
-        yield OLD_FAILURES
     unvaried = [setting for setting in hunter.read_settings if setting in hunter.short.unvaried]
     if unvaried:
         subject = f"no short run varied {listing(unvaried)}, which the change reads"
@@ -393,19 +331,3 @@ def _reasons_for_weak_pass(hunter: ChangeHunter, jobs: int) -> Iterator[Limitati
     if cpu_share < CPU_SHARE_MIN:
         subject = f"the runs got only {int(cpu_share * 100)}% of their CPU time"
         yield Limitation(Kind.BUSY_MACHINE, subject, LESS_LOAD)
-
-
-def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
-    """Return the warnings of a hunt, except those on what was tolerated or untried, which a gate reports itself."""
-    if tried is None:
-        return []
-    warnings = having(campaign_limitations.limitations(runs, tried), Effect.WARNING)
-    return [warning for warning in warnings if warning.kind not in (Kind.TOLERATED, Kind.UNTRIED)]
-
-
-def tolerated_by(tried: Tried | None) -> list[str]:
-    """Return the lines that say what the runs of a hunt tolerated."""
-    if tried is None:
-        return []
-    totals = overall(tried.by_workload)
-    return [tolerated.line for tolerated in campaign_limitations.tolerated(totals, is_hunt=True)]

@@ -1,23 +1,21 @@
-"""Repeats a simulated failure on the base and on the change, so that gating/attribution.py can decide its origin.
+"""Executes the rounds of gating/attribution.py in the simulator.
 
 A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. Each
-round of repetitions therefore runs the same schedule with another seed. An *arm* is a version that a round runs.
+round therefore runs the same schedule with another seed.
 """
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Sequence
 from contextlib import suppress
 
-import msgspec
 from msgspec.structs import replace
 
 from checkers.result import Result
-from harness.diagnosis.severity import signatures
+from harness.diagnosis.identity import Identity
 from harness.errors import UsageError, one_line
 from harness.executing.time_and_memory_limits import SpentError, within
-from harness.gating.attribution import ALONE, BASE, Experiment, FailureCase, ObservedRun, Round, RoundLimits
+from harness.gating.rounds import BASE, Backend, ObservedRun, Round
 from harness.hunting.simulating.execute_short_runs import LIMITS
 from harness.planning.plan import Plan, make_plan
 from harness.planning.run_options import NODE_CONFIG
@@ -26,88 +24,28 @@ from harness.planning.system_registry import under_test
 from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
-SHORT_RUN_ROUNDS = RoundLimits(if_known=8, if_unknown=40, if_leaning=80)
-"""These limits apply to the rounds that repeat a short run."""
-LONG_RUN_ROUNDS = RoundLimits(if_known=3, if_unknown=10, if_leaning=20)
-"""A long run gets fewer rounds, because each takes longer."""
-ERROR = "run:error"
-"""A run that could not be completed has this signature in place of an anomaly."""
+SHORT_RUN_ROUNDS, LONG_RUN_ROUNDS = 60, 15
+ERROR = Identity("run:error")
+"""A run that could not be completed has this failure."""
 
 
-class SimulatedExperiment(Experiment):
-    """An experiment that repeats runs in the simulator."""
+class SimulatedBackend(Backend):
+    """Repeats runs in this process. Without ``has_base``, the runs of the ``base`` would use changed code too."""
 
     is_exact = True
 
-    def __init__(self, base: str) -> None:
-        super().__init__()
+    def __init__(self, base: str, *, has_base: bool = True) -> None:
         self._base = base
+        self.has_base = has_base
 
     def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
-        """Return the same run for the version that ``arm`` names."""
         return in_version(spec, self._base) if arm == BASE else spec
 
-    def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
-        """Execute one more round after ``done`` earlier ones, with the next seed."""
-        next_seed = run.spec.seed + done + 1
-        return [self.round_of(replace(run.spec, seed=next_seed), arms)]
+    def execute(self, specs: Sequence[RunSpec], arms: Sequence[str]) -> list[Round]:
+        return [{arm: observe(self.in_arm(spec, arm)) for arm in arms} for spec in specs]
 
-    def round_of(self, spec: RunSpec, arms: Sequence[str]) -> Round:
-        """Execute a run once in each arm."""
-        return {arm: observe(self.in_arm(spec, arm)) for arm in arms}
-
-    def attribute(self, run: ObservedRun, arms: Sequence[str]) -> list[FailureCase]:
-        """Find out which version the anomalies of a run belong to. The run has failed in the last of the ``arms``."""
-        *other_arms, _failed_arm = arms
-        same_run = self.round_of(run.spec, other_arms)
-        absent_on_base = [anomaly for anomaly in run.anomalies if anomaly not in same_run[BASE].anomalies]
-        # The worst anomaly comes first, and has probably caused the others.
-        side_effects = absent_on_base[1:]
-        return self.examine(dataclasses.replace(run, side_effects=side_effects), arms, same_run)
-
-
-class FailureOrigins(SimulatedExperiment):
-    """Decides for each failure of one hunt whether it is new, or the base has it too."""
-
-    def __init__(self, base: str, *, base_is_complete: bool) -> None:
-        super().__init__(base)
-        self.base_is_complete = base_is_complete
-        """If this is false, the base's runs would use changed code too, so every failure counts as new."""
-        self.has_new = False
-        """This is true once any failure has counted as new."""
-        self._is_new_by_spec: dict[bytes, bool] = {}
-        self._examined: list[FailureCase] = []
-
-    @property
-    def undecided(self) -> list[str]:
-        """The signatures of the failures whose origin the rounds have left open."""
-        cases = dict.fromkeys(self._examined)
-        return [case.failure.sign for case in cases if self.origin(case) == "undecided"]
-
-    def is_new(self, spec: RunSpec, signature: str) -> bool:
-        """Return whether the run ``spec``, which fails with ``signature``, counts against the change."""
-        if not self.base_is_complete:
-            self.has_new = True
-            return True
-        encoded_spec = msgspec.msgpack.encode(spec)
-        if encoded_spec not in self._is_new_by_spec:
-            self._is_new_by_spec[encoded_spec] = self._rounds_blame_change(spec, signature)
-        is_new = self._is_new_by_spec[encoded_spec]
-        if is_new:
-            self.has_new = True
-        return is_new
-
-    def _rounds_blame_change(self, spec: RunSpec, signature: str) -> bool:
-        """Repeat a failed run on both versions, and return whether any of its anomalies is new."""
-        is_short_run = bool(spec.short_ns)
-        self.limits = SHORT_RUN_ROUNDS if is_short_run else LONG_RUN_ROUNDS
-        anomalies = list(dict.fromkeys([signature, *signatures_of(spec)]))
-        cases = self.attribute(ObservedRun(spec, anomalies=anomalies), arms=ALONE)
-        self._examined += cases
-        return any(case.is_new for case in cases)
-
-    def fails_on_base(self, spec: RunSpec) -> bool:
-        return bool(signatures_of(self.in_arm(spec, BASE)))
+    def rounds_max(self, spec: RunSpec) -> int:
+        return SHORT_RUN_ROUNDS if spec.short_ns else LONG_RUN_ROUNDS
 
 
 def in_version(spec: RunSpec, version: str) -> RunSpec:
@@ -137,14 +75,14 @@ def execute(spec: RunSpec) -> tuple[Plan, Recording, list[Result]]:
 
 
 def observe(spec: RunSpec) -> ObservedRun:
-    """Execute a run and return its anomalies. An error counts as one, because it too may be due to one version."""
+    """Execute a run and return its failures. An error counts as one, because it too may be due to one version."""
     try:
-        _plan, _recording, results = execute(spec)
+        _plan, recording, results = execute(spec)
     except (Exception, SpentError) as error:  # noqa: BLE001
-        return ObservedRun(spec, anomalies=[ERROR], why=one_line(str(error)))
-    return ObservedRun(spec, anomalies=signatures(results))
+        return ObservedRun(spec, failures=[ERROR], why=one_line(str(error)), is_doubtful=True)
+    return ObservedRun(spec, failures=recording.failures(results))
 
 
 def signatures_of(spec: RunSpec) -> list[str]:
     """Execute a run and return the checkers' anomalies. A run that the version cannot execute has none."""
-    return [signature for signature in observe(spec).anomalies if signature != ERROR]
+    return [sign for failure in observe(spec).failures if failure != ERROR for sign in failure.signs]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import shutil
 from concurrent.futures import wait
+from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -18,8 +19,9 @@ from harness.errors import one_line
 from harness.executing.executor import Executor
 from harness.executing.jobs import attempt, standalone_job
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.attribution import CHANGE, OLD_FAILURES, FailureCase, Origin
-from harness.gating.results.failed_runs import finding_of_run
+from harness.gating.attribution import Attribution, FailureCase, Origin
+from harness.gating.failure_findings import finding_of
+from harness.gating.rounds import CHANGE
 from harness.gating.simulated.class_source_lookup import place_of
 from harness.gating.simulated.upgrades import process_upgrades
 from harness.gating.simulated.upgrades.formats import FormatDifference, by_tag, differences
@@ -43,12 +45,10 @@ MIXED_VERSIONS_KEY = "mixed-versions"
 REAL_UPGRADE_S = 60.0
 """With less time left than this, real nodes run only if nothing else can check the change."""
 TEXT_BY_ORIGIN: dict[Origin, str] = {
-    "old": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
     "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
     "mixed": "An upgrade or a rollback fails, although each version passes alone",
-    "undecided": "An upgrade or a rollback failed, and its repetitions did not show whether that is new",
 }
-"""The finding of a failed run begins with the text for its origin."""
+"""The finding of a failed run has one of these texts if the change has caused it."""
 
 
 def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
@@ -70,8 +70,7 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
     simulation, real = _run_upgrades(inquiry, space, breaks, runs_real=runs_real, needs_real=host_changed)
     findings = breaks.findings()
     if real is not None:
-        for origin, case in real.failures.items():
-            findings.append(_real_finding(origin, case, host_changed=host_changed))
+        findings += [_real_finding(real, case, host_changed=host_changed) for case in real.attribution.cases]
     return Answer(
         summary=_summary(new, simulation, real, can_be_real=can_be_real),
         brief=f"No incompatibility in the formats, or in {count(simulation.checked, 'simulated upgrade')}.",
@@ -89,15 +88,7 @@ def _limitations(
     simulation: Simulation, real: Upgrade | None, *, has_break: bool, host_changed: bool
 ) -> list[Limitation]:
     """Return what the upgrades have left unchecked or undecided."""
-    origins = set(simulation.failures)
-    if real is not None:
-        origins.update(real.failures)
     limitations = []
-    if "old" in origins:
-        limitations.append(OLD_FAILURES)
-    if "undecided" in origins:
-        subject = "a failed upgrade could not be attributed to either version"
-        limitations.append(Limitation(Kind.ATTRIBUTION_UNFINISHED, subject, MORE_TIME))
     if host_changed and has_break:
         remedy = "merge the change to the log or transport separately"
         limitations.append(Limitation(Kind.NOT_COMPARABLE, "real nodes would fail at the break", remedy))
@@ -172,8 +163,10 @@ class _Breaks:
                 finding.level = "failure"
                 finding.run = str(self._repeat_with_files(spec))
                 finding.details.append(f"In a simulated upgrade {anomaly.explanation}")
-        for origin, case in simulation.failures.items():
-            self._add_failure(origin, case)
+        attribution = simulation.attribution
+        for case in filter(attribution.is_reported, attribution.cases):
+            self._add_failure(attribution, case)
+        attribution.remember()
 
     def _explain_mismatch(self, kind: str, tag: str, field: str) -> FormatDifference:
         """Return the difference that explains a mismatch in a run. If the types show none, add one."""
@@ -200,10 +193,11 @@ class _Breaks:
         self._format_findings[added.key] = _format_finding(added)
         return added
 
-    def _add_failure(self, origin: Origin, case: FailureCase) -> None:
-        run = case.shown[CHANGE] if origin == "new" else case.run
-        directory = self._repeat_with_files(run.spec)
-        finding = _run_finding(origin, case, MIXED_VERSIONS_KEY, directory, run.why)
+    def _add_failure(self, attribution: Attribution, case: FailureCase) -> None:
+        origin = attribution.origin(case)
+        run = case.shown.get(CHANGE, case.run) if origin == "new" else case.run
+        case.shown[case.failed_arm] = replace(run, directory=self._repeat_with_files(run.spec))
+        finding = _run_finding(attribution, case, MIXED_VERSIONS_KEY)
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
         cause = self._break_without_run() if origin == "mixed" else None
         if cause is None:
@@ -244,26 +238,23 @@ def _format_finding(difference: FormatDifference) -> Finding:
     )
 
 
-def _run_finding(origin: Origin, case: FailureCase, key: str, directory: Path, why: str) -> Finding:
+def _run_finding(attribution: Attribution, case: FailureCase, key: str) -> Finding:
     """Describe a failed run. Only an incompatibility gets the ``key``, by which the user can accept it."""
-    finding = finding_of_run(directory, case.failure.sign, f"{TEXT_BY_ORIGIN[origin]}.", why)
-    finding.level = "failure" if origin in ("new", "mixed") else "warning"
+    origin, why = attribution.origin(case), case.run.why
+    finding = finding_of(attribution, case, f"{TEXT_BY_ORIGIN[origin]}." if origin in TEXT_BY_ORIGIN else "")
     finding.key = key if origin == "mixed" else ""
-    finding.is_undecided = origin == "undecided"
     if why and why not in finding.symptom:
         finding.details.append(why)
-    if case.total.rounds:
-        finding.details.append(case.evidence)
     return finding
 
 
-def _real_finding(origin: Origin, case: FailureCase, *, host_changed: bool) -> Finding:
-    """Describe a failed upgrade of real nodes."""
-    run = case.run
+def _real_finding(real: Upgrade, case: FailureCase, *, host_changed: bool) -> Finding:
+    """Describe a failed upgrade of real nodes. The store has no record of it."""
     signature = case.failure.sign
     # With an unchanged host, a simulation may find the same break under another seed, so both use the same key.
     key = f"host:{signature}" if host_changed and signature != BEHAVIOR else MIXED_VERSIONS_KEY
-    finding = _run_finding(origin, case, key, run.directory, run.why)
+    finding = _run_finding(real.attribution, case, key)
+    finding.failure, finding.may_be_old = "", False
     finding.details.insert(0, "The nodes ran as real processes.")
     return finding
 

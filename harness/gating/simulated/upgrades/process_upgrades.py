@@ -5,7 +5,7 @@ count as its anomalies. A run with other trouble is repeated at a slower pace.
 
 Real systems have their own check (harness/gating/real/asking/deployment.py), with many long runs under other faults.
 Here the simulation covers the protocol, so one short run suffices for the log and the transport, whose breaks show in
-the nodes' own complaints. Both checks decide whose failure it is with the same ``Experiment``.
+the nodes' own complaints. Both checks decide whose failure it is with the same ``Attribution``.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import chain
+from itertools import chain, count
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -23,20 +23,16 @@ from msgspec.structs import replace
 from checkers.errors import ErrorKind, classify
 from checkers.faults import faults
 from checkers.history import read
+from harness.diagnosis.identity import Identity
 from harness.errors import one_line
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.executor import Executor
 from harness.executing.jobs import Job, JobError, standalone_job
 from harness.gating.answers import Inquiry
-from harness.gating.attribution import (
-    UPGRADING,
-    Experiment,
-    FailureCase,
-    ObservedRun,
-    Origin,
-    Round,
-    RoundLimits,
-)
+from harness.gating.attribution import Attribution
+from harness.gating.budget import Budget
+from harness.gating.known_failures import BaseHistory, KnownFailures
+from harness.gating.rounds import UPGRADING, Backend, ObservedRun, Round
 from harness.gating.simulated.upgrades.simulated_upgrades import in_arm
 from harness.hunting.recipes.simulated.short_runs import NODES_MAX, NODES_MIN
 from harness.hunting.search_space.space import SearchSpace
@@ -49,11 +45,13 @@ from workloads import registry as workloads
 
 LINKS, DATA, BEHAVIOR = "links", "data", "behavior"
 """the kinds of symptoms: a node rejects a peer, a node stops by itself, or a checker finds an anomaly"""
+FAULTS = (upgrade.NAME,)
 REJECTIONS = frozenset({"handshake_refused", "peer_refused", "link_refused", "frame_forged"})
 """the events in a node's log that say that it did not understand a peer"""
 TRANSIENT = ErrorKind.TIMEOUT | ErrorKind.IO
 """the reasons that a killed peer or a slow machine explains"""
 ATTEMPTS = 3
+ROUNDS_MAX = 8
 STAGE_MS, START_MS = 1200, 400
 """how long the nodes serve between two steps, and what each one's start adds to that on an idle machine"""
 SLOWNESS_MAX = 3
@@ -65,24 +63,30 @@ RUN_S = 90.0
 
 
 class Upgrade(NamedTuple):
-    """The run whose ``anomalies`` are kinds of symptoms, and the failure that it has shown with its origin."""
+    """The run whose ``failures`` are kinds of symptoms, and their origins."""
 
     run: ObservedRun
-    failures: dict[Origin, FailureCase]
+    attribution: Attribution
 
 
-class _Processes(Experiment):
+class _Processes(Backend):
     """A node's own complaint is certain to recur, so it needs only one round."""
 
     def __init__(self, inquiry: Inquiry, run: ObservedRun) -> None:
-        super().__init__()
         self._inquiry = inquiry
-        self.is_exact = BEHAVIOR not in run.anomalies
-        self.limits = RoundLimits(1, 1, 1) if self.is_exact else RoundLimits(1, 3, 8)
+        self._rounds_max = ROUNDS_MAX if Identity(BEHAVIOR) in run.failures else 1
+        self._numbers = count(1)
 
-    def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
-        self._inquiry.note(f"repeating the upgrade of real nodes, and each version alone: {run.why}")
-        jobs = [_job(self._inquiry, f"processes-{arm}-{done + 1}", in_arm(run.spec, arm)) for arm in arms]
+    def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        return in_arm(spec, arm)
+
+    def rounds_max(self, spec: RunSpec) -> int:
+        del spec
+        return self._rounds_max
+
+    def execute(self, specs: Sequence[RunSpec], arms: Sequence[str]) -> list[Round]:
+        [spec], number = specs, next(self._numbers)
+        jobs = [_job(self._inquiry, f"processes-{arm}-{number}", in_arm(spec, arm)) for arm in arms]
         return [dict(zip(arms, _attempts(jobs), strict=True))]
 
 
@@ -101,8 +105,10 @@ def outcome(
         inquiry.note(f"repeating the upgrade of real nodes: {run.unknown}")
         job = _job(inquiry, f"processes-{number}", _spec(space, inquiry.seed + number, number * _slowness()))
         [run] = _attempts([job])
-    experiment = _Processes(inquiry, run)
-    return Upgrade(run, {experiment.origin(case): case for case in experiment.examine(run, UPGRADING)})
+    known = KnownFailures(run.spec, BaseHistory())  # Symptoms are no failures that a hunt could know.
+    attribution = Attribution(_Processes(inquiry, run), known, Budget(), note=inquiry.note)
+    attribution.examine(run, UPGRADING)
+    return Upgrade(run, attribution)
 
 
 def _slowness() -> float:
@@ -181,12 +187,17 @@ def _attempt(job: Job, result: Entry | JobError) -> ObservedRun:
         if not classify(complaint) & TRANSIENT:
             symptoms.setdefault(kind, one_line(complaint))
     if symptoms:
-        return ObservedRun(job.spec, directory, list(symptoms), why="; ".join(symptoms.values()))
+        return ObservedRun(
+            job.spec,
+            directory,
+            [Identity(kind, faults=FAULTS) for kind in symptoms],
+            why="; ".join(symptoms.values()),
+        )
     doubt = ""
     if isinstance(result, JobError):
         doubt = result.message
     elif result.verdict == "invalid" and not set(result.timing).issuperset(result.anomalies):
-        return ObservedRun(job.spec, directory, [BEHAVIOR], why=result.brief)
+        return ObservedRun(job.spec, directory, [Identity(BEHAVIOR, faults=FAULTS)], why=result.brief)
     elif result.verdict != "valid":
         doubt = result.brief
     elif not _wrote_in_every_stage(directory, job.spec):

@@ -5,9 +5,8 @@ The runs are a hunt's short runs, whose limits are so small that snapshots and c
 
 from __future__ import annotations
 
-import time
 from collections import Counter
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
@@ -18,16 +17,18 @@ from msgspec.structs import replace
 
 from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
-from harness.diagnosis.severity import signatures
+from harness.diagnosis.identity import Identity
 from harness.errors import HarnessError, one_line
 from harness.executing.jobs import Batch, JobError
 from harness.executing.time_and_memory_limits import SpentError
 from harness.gating.answers import Inquiry
-from harness.gating.attribution import BASE, CHANGE, UPGRADING, FailureCase, ObservedRun, Origin, Round
+from harness.gating.attribution import Attribution
+from harness.gating.known_failures import KnownFailures
+from harness.gating.rounds import BASE, CHANGE, UPGRADING, ObservedRun
 from harness.gating.simulated.failures.repetitions import (
     ERROR,
     SHORT_RUN_ROUNDS,
-    SimulatedExperiment,
+    SimulatedBackend,
     execute,
 )
 from harness.hunting.preparing.preparation import prepare
@@ -53,18 +54,15 @@ CHECKED_MIN = 10
 BATCH = 5
 LONGER_EVERY, LONGER_TIMES = 3, 6
 """One in this many runs lasts this many times as long. Its state grows, and its slower timers expire."""
-DRAWN_PER_RUN = 5
-"""a failure that the base lacks gets this many rounds with other schedules for each run that it took to find"""
-ROUNDS_S = 12.0
-"""the rounds of a failure end after this much CPU time, or this long after the answer is due"""
+OTHER_SCHEDULES = 20
+"""a failure is also sought under this many other schedules, because a base may have it only seldom"""
 
 
 class UpgradeRun(msgspec.Struct):
     """What one run has shown."""
 
     spec: RunSpec
-    signatures: list[str] = []
-    """its anomalies, the worst first"""
+    failures: list[Identity] = []
     mismatches: list[Anomaly] = []
     """those of the checker ``compatibility``"""
     crossed: list[str] = []
@@ -80,13 +78,13 @@ class UpgradeRun(msgspec.Struct):
 class Simulation:
     """What all runs have shown."""
 
+    attribution: Attribution
+    """the failures of the runs in which every message and record was read correctly"""
     runs: int = 0
     checked: int = 0
     crossed: Counter[str] = field(default_factory=Counter)
     mismatches: dict[tuple[str, str, str], tuple[Anomaly, RunSpec]] = field(default_factory=dict)
     """by kind, tag and field: the first anomaly and its run"""
-    failures: dict[Origin, FailureCase] = field(default_factory=dict)
-    """the first failure of each origin, among the runs in which every message and record was read correctly"""
     reaching: dict[int, list[RunSpec]] = field(default_factory=dict)
     """changed statement -> the runs that executed it"""
 
@@ -131,49 +129,43 @@ def in_arm(spec: RunSpec, arm: str) -> RunSpec:
     return on_base(spec) if arm == BASE else on_new(spec) if arm == CHANGE else spec
 
 
-class _Upgrades(SimulatedExperiment):
-    """Attributes the failures of simulated upgrades."""
+class _Upgrades(SimulatedBackend):
+    """Repeats simulated upgrades."""
 
     def __init__(self, inquiry: Inquiry, space: SearchSpace) -> None:
         super().__init__(inquiry.base)
-        self._inquiry = inquiry
         self._space = space
-        self._until = 0.0
-        self._until_cpu = 0.0
 
     def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
-        return in_arm(spec, arm)
+        is_reproducer = spec.upgrade_from is None
+        return super().in_arm(spec, arm) if is_reproducer else in_arm(spec, arm)
 
-    def cases(self, failed: UpgradeRun, runs: int) -> list[FailureCase]:
-        """Examine the failure of the ``runs``-th run."""
-        self.limits = SHORT_RUN_ROUNDS._replace(if_unknown=SHORT_RUN_ROUNDS.if_unknown + DRAWN_PER_RUN * runs)
-        self._until = max(self._inquiry.until, time.monotonic()) + ROUNDS_S
-        self._until_cpu = time.process_time() + ROUNDS_S
-        return self.attribute(
-            ObservedRun(failed.spec, anomalies=failed.signatures, why=failed.error), UPGRADING
-        )
+    def rounds_max(self, spec: RunSpec) -> int:
+        del spec
+        return 3 * SHORT_RUN_ROUNDS
 
-    def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
-        if time.monotonic() > self._until or time.process_time() > self._until_cpu:
-            return []
-        if done < SHORT_RUN_ROUNDS.if_unknown:
-            return super().repeat(run, arms, done)
-        return [self.round_of(_upgrade_spec(self._space, run.spec.seed + ENOUGH + done), arms)]
+    def stronger(self, run: ObservedRun, failure: Identity) -> list[RunSpec]:
+        del failure
+        return [
+            _upgrade_spec(self._space, run.spec.seed + ENOUGH + number) for number in range(OTHER_SCHEDULES)
+        ]
 
 
 def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simulation:
     """Run upgrades until there are enough, the time is up, or one fails because of the change."""
-    found = Simulation()
-    upgrades = _Upgrades(inquiry, space)
-    cases: list[FailureCase] = []
+    known = KnownFailures(space.base, inquiry.history)
+    attribution = Attribution(
+        _Upgrades(inquiry, space), known, inquiry.budget, inquiry.directory, inquiry.note
+    )
+    found = Simulation(attribution)
     specs = (_next_spec(space, inquiry.seed + number, found) for number in range(ENOUGH))
     spare_s = (1 - USUAL_SHARE) * inquiry.left_s()
     with closing(_execute_all(specs, inquiry)) as runs:
         for run in runs:
             found.add(run)
-            if run.signatures and not run.mismatches:
-                cases += upgrades.cases(run, found.runs)
-            if any(case.is_new for case in cases):
+            if not run.mismatches:
+                attribution.examine(ObservedRun(run.spec, failures=run.failures, why=run.error), UPGRADING)
+            if any(map(attribution.is_new, attribution.cases)):
                 break
             # However slow the machine is, the first runs are made: without them there is no answer.
             is_due = inquiry.left_s() < 0 and (
@@ -182,8 +174,6 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
             is_late = inquiry.left_s() < spare_s and found.checked >= CHECKED_MIN
             if is_due or ((is_late or has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
                 break
-    for case in cases:
-        found.failures.setdefault(upgrades.origin(case), case)
     return found
 
 
@@ -242,6 +232,7 @@ def _execute_one(spec: RunSpec) -> UpgradeRun:
         planned, recording, checked = execute(spec)
     except (Exception, SpentError) as e:  # noqa: BLE001
         return UpgradeRun(spec, [ERROR], error=one_line(str(e)))
+    failures = recording.failures(checked)
     nothing = Result("unknown", Compatibility.name)
     compatibility = next((one for one in checked if one.checker == Compatibility.name), nothing)
     covered = compatibility.coverage
@@ -251,13 +242,10 @@ def _execute_one(spec: RunSpec) -> UpgradeRun:
     doubts = {one.checker for one in checked if one.verdict == "unknown"} & set(planned.checkers)
     return UpgradeRun(
         spec,
-        signatures(checked),
+        failures,
         compatibility.anomalies,
         [f"{kind}:{tag}" for kind in (MESSAGE, RECORD) for tag in covered.get(f"{kind}s", ())],
         # A run this short need not have had a success for every kind of request.
-        is_checked=bool(covered.get("changes"))
-        and has_written
-        and doubts <= {"stats"}
-        and not signatures(checked),
+        is_checked=bool(covered.get("changes")) and has_written and doubts <= {"stats"} and not failures,
         executed=frozenset(probes.recent),
     )
