@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.diagnosis.identity import Identity
 from harness.executing.entries.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary, terminal
@@ -190,7 +191,7 @@ def test_a_step_that_too_few_runs_reach_is_named_and_not_cleared(compare):
 
 @pytest.mark.parametrize(
     ("outcome", "is_harmless"),
-    [({}, True), ({"anomalies": ["set:lost"]}, False), ({"unknown": "why"}, False)],
+    [({}, True), ({"failures": [Identity("set:lost")]}, False), ({"unknown": "why"}, False)],
 )
 def test_power_losses_are_called_harmless_only_if_their_runs_passed(compare, outcome, is_harmless):
     finding, _, _ = compare([REPLACE], [WITHOUT_FILE], **outcome)
