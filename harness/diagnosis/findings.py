@@ -27,6 +27,7 @@ from harness.storage import run_reader
 
 FINAL = (Evidence.LOST_WRITE, Evidence.UNREPLICATED_WRITE, Evidence.DIVERGENCE)
 """the evidence that cites final reads"""
+USAGE = "usage"
 LIFE_EVENTS = ("started", "panic")
 LISTED_MAX, SHRUNK_MAX = 3, 12
 """how many faults a summary lists. A minimized run has more only if its shrinking was cut short, or a trap repeats"""
@@ -41,6 +42,8 @@ class Findings(msgspec.Struct):
     incidents: list[Incident]
     events: list[TraceEvent]
     """starts, crashes, losses of unsynced data and changes of roles, and the events that anomalies cite"""
+    usage: list[TraceEvent] = []
+    """the events in which nodes say how much they have stored and sent"""
     blamed: list[Fault] = []
     """The faults for the summary to list, nearest to the worst anomaly first. They need not be its cause."""
     exit: Exit | None = None
@@ -50,8 +53,10 @@ class Findings(msgspec.Struct):
 def findings(case: Case, notes: list[str]) -> Findings:
     """Analyze the history and trace of ``case``. Append warnings about a missing or damaged trace to ``notes``."""
     op_indexes, trace_indexes = witnesses(case.results)
-    kinds = roles_.KINDS | {lost_files.KIND, INNER_CRASH}
+    kinds = roles_.KINDS | {lost_files.KIND, INNER_CRASH, USAGE}
     events = [] if case.trace is None else list(run_reader.trace(case.trace, kinds, trace_indexes, notes))
+    usage = [event for event in events if event.kind == USAGE]
+    events = [event for event in events if event.kind != USAGE or event.index in trace_indexes]
     crashes = [event for event in events if event.kind in ("killed", "power_lost", "paused")]
     exits = [event.time for event in events if event.kind == "panic"]
     faults = faults_.faults(
@@ -64,7 +69,7 @@ def findings(case: Case, notes: list[str]) -> Findings:
     operations = case.operations.by_index(op_indexes)
     by_index = {event.index: event for event in events if event.index in trace_indexes}
     incidents = locate(case, operations, by_index, faults)
-    found = Findings(faults, roles, roles_.labels(case.roles, roles), incidents, events)
+    found = Findings(faults, roles, roles_.labels(case.roles, roles), incidents, events, usage)
     if case.verdict == "invalid" and incidents:
         _cite_exit(incidents[0], events)
         _date(case, incidents, faults)

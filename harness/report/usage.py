@@ -8,8 +8,6 @@ import msgspec
 
 from checkers.record import TraceEvent
 
-KINDS = frozenset({"usage"})
-
 
 class Row(msgspec.Struct):
     """One member's storage and traffic in bytes: peak data size, final data size, final log size, and total sent."""

@@ -25,7 +25,6 @@ from harness.report.log_entries import FAILURE_WEIGHT, log_entries
 from harness.report.log_excerpts import Excerpts, excerpts, read_lines
 from harness.report.node_entries import node_entries
 from harness.report.tracks import tracks
-from harness.storage import run_reader
 from harness.storage.logs import log_files
 from harness.storage.redaction import Redactor
 from nemeses.family import HONESTY
@@ -144,7 +143,7 @@ def view(
         if folder
         else {},
         checkers=list(map(_checker_row, case.results)),
-        usage=usage.rows(run_reader.trace(case.trace, usage.KINDS, frozenset(), []) if case.trace else ()),
+        usage=usage.rows(found.usage),
     )
 
 

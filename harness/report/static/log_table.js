@@ -66,8 +66,12 @@ const foundLines = remembering(() => {
     return words.every((word) => text.includes(word));
   };
   const isKept = (entry) => (hasNode(entry.node) || hasNode(entry.sender)) && hasLevel(entry) && (!words.length || hasWords(entry));
-  const { count, rows } = logRows(isKept, $("log-node").value, ["", "messages"].includes(option("level")));
-  return { count, rows: words.length || !count ? rows.filter((row) => !row.mark) : rows };
+  const isChosen = ["notable", "errors", "warnings"].includes(option("level"));
+  const { count, rows } = logRows(isKept, $("log-node").value, !isChosen);
+  if (words.length) return { count, rows: rows.filter((row) => !row.mark) };
+  // A few chosen lines need only the faults among them, and the last one before them.
+  const isEntry = (row) => !row.mark;
+  return { count, rows: isChosen ? rows.slice(Math.max(0, rows.findIndex(isEntry) - 1), rows.findLastIndex(isEntry) + 1) : rows };
 });
 
 const showLogRows = $("logs") && rowWindow($("log-list"), $("lines"), () => 4);

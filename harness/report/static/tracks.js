@@ -11,18 +11,21 @@ function placed(g, item, box) {
 
 // --- faults
 
+// Each type of fault has its own tracks, unless there are so many types that they would crowd out the nodes.
+const FAULT_TYPES_APART_MAX = 2;
+
 function faultTracks() {
-  const items = D.faults.map((_, id) => faultItem(id));
-  const families = [...new Set(D.faults.map((fault) => fault.family))].sort();
-  return families.flatMap((family) => {
-    const own = items.filter((item) => D.faults[item.id].family === family).sort((a, b) => a.start - b.start);
-    return packed(own, (item) => [item.start, item.stop]).map((row, n) => ({
-      name: n ? "" : family,
+  const items = D.faults.map((_, id) => faultItem(id)).sort((a, b) => a.start - b.start);
+  const byType = Map.groupBy(items, (item) => D.faults[item.id].family);
+  const groups = byType.size > FAULT_TYPES_APART_MAX ? [["faults", items]] : [...byType].sort(([a], [b]) => byName(a, b));
+  return groups.flatMap(([name, own]) =>
+    packed(own, (item) => [item.start, item.stop]).map((row, n) => ({
+      name: n ? "" : name,
       height: 20,
       items: (from, to) => within(row, from, to),
       draw: (g, track) => drawFaults(g, track, within(row, V.from, V.to)),
-    }));
-  });
+    })),
+  );
 }
 
 function drawFaults(g, track, items) {

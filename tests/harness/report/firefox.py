@@ -89,7 +89,8 @@ def browser() -> Iterator[Page]:
         Path(profile, "user.js").write_text("".join(settings))
         with subprocess.Popen(
             ["firefox-esr", "--headless", "--marionette", "--no-remote", "--profile", profile],
-            env=os.environ | {"HOME": profile},
+            # Like Chromium's, its sandbox cannot start as root without capabilities, which is how tests may run.
+            env=os.environ | {"HOME": profile, "MOZ_DISABLE_CONTENT_SANDBOX": "1"},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,

@@ -111,7 +111,7 @@ def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page,
     cited = witnesses(run)
     start, stop = page.eval("splitbrain.stretch()")
     assert start <= cited[0].time < cited[-1].time <= stop < run.end / 2
-    assert {*synthetic.NODES, "partition", "log", f"client {cited[0].process}", "latency"} <= set(texts(page))
+    assert {*synthetic.NODES, "faults", "log", f"client {cited[0].process}", "latency"} <= set(texts(page))
     assert sum("key 3" in text for text in texts(page)) >= len(cited) // 2
     assert "nonlinearizable" in details(page)
     assert page.eval("document.documentElement.scrollHeight") <= (900 if width > 1000 else 3500)
@@ -139,7 +139,7 @@ def test_faults_roles_and_log_lines_show_their_details(page, failed):
     run, path = failed
     page.visit(f"{path.as_uri()}#from=0&to=2", 1366)
     cut, healed = run.faults[0]
-    page.mouse(*point(page, "partition", cut + 10**8))
+    page.mouse(*point(page, "faults", cut + 10**8))
     assert mentions(details(page), "n2", "took effect", "blocked")
     page.mouse(*point(page, "n0", healed - 10**7))
     assert mentions(details(page), "n0: leader", "term 2")
