@@ -88,7 +88,7 @@ PANELS.logs = () => {
     if (isMarked(row)) made.classList.add("current");
     return made;
   };
-  showLogRows({ items: rows, anchor, rowOf, itemOf: (row) => (row.mark ? momentItem(row.start) : row) });
+  showLogRows({ items: rows, anchor, rowOf, itemOf: (row) => (row.mark ? null : row) });
   const lines = gaps.reduce((sum, gap) => sum + gap.lines, 0);
   const remarks = [
     `${count.toLocaleString("en")} of ${entries.length.toLocaleString("en")} entries`,

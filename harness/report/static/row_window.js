@@ -31,16 +31,17 @@ function rowWindow(box, body, columnCount) {
     else if (last < shown.items.length && box.scrollHeight - box.scrollTop - box.clientHeight < 200) fillRows(Math.max(first, last - WINDOW_MAX), last + WINDOW_STEP, last - 1);
   });
   box.addEventListener("keydown", (event) => {
-    const by = { ArrowUp: -1, ArrowDown: 1 }[event.key];
-    const position = { Home: 0, End: shown.items.length - 1 }[event.key] ?? shown.anchor + by;
-    if (shown.items[position] === undefined) return;
+    const { items, anchor, itemOf } = shown;
+    const [from, by] = { ArrowUp: [anchor, -1], ArrowDown: [anchor, 1], Home: [-1, 1], End: [items.length, -1] }[event.key] ?? [];
+    let item = null;
+    for (let at = from + by; !item && items[at] !== undefined; at += by) item = itemOf(items[at]);
+    if (!item) return;
     event.preventDefault();
-    const item = shown.itemOf(shown.items[position]);
     select(item);
     reveal(item);
   });
 
-  // Show `items` as rows, scrolled to the position `anchor`. `itemOf` returns what a row selects.
+  // Show `items` as rows, scrolled to the position `anchor`. `itemOf` returns what keys select in a row, or null.
   return (list) => {
     const isNear = list.items === shown.items && list.anchor >= first && list.anchor < last;
     const anchor = Math.min(list.anchor, list.items.length - 1);

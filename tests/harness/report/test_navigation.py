@@ -109,6 +109,8 @@ def test_logs_have_the_full_width_a_search_and_levels(page, failed):
     assert text(page, "#log-count").startswith("2 of")
     page.click("#lines .error .text")
     assert "node.py" in text(page, "#lines .current pre")
+    page.key("ArrowDown")
+    assert text(page, "#lines .current .text").startswith("peer is slow")
     page.type("#level", "")
     page.type("#log-find", "page 19")
     assert len(column(page, "#lines tr")) == sum("19" in str(number) for number in range(200))
