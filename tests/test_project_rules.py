@@ -76,6 +76,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/gating",
         "harness/hunting",
         "harness/executing/jobs.py",
+        "harness/executing/job_stream.py",
         "harness/executing/executor.py",
         "harness/executing/time_and_memory_limits.py",
         "harness/campaigns/calibration/recovery_time.py",

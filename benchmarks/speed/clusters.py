@@ -44,13 +44,11 @@ def measure(bin_directory: Path, arguments: Sequence[str], campaign: object) -> 
     with tempfile.TemporaryDirectory(prefix="splitbrain-clusters-") as directory:
         Path(directory, CAMPAIGN_FILE).write_text(json.dumps(campaign))
         began = time.time()
-        command = [bin_directory.absolute() / "splitbrain", *arguments]
+        command = [str(bin_directory.absolute() / "splitbrain"), *arguments]
         ended = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
         wall_s = time.time() - began
         if ended.returncode not in VERDICT_CODES:
-            sys.exit(
-                f"{' '.join(map(str, command))} exited with {ended.returncode}:\n{ended.stdout}{ended.stderr}"
-            )
+            sys.exit(f"{' '.join(command)} exited with {ended.returncode}:\n{ended.stdout}{ended.stderr}")
         journal = Path(directory, "store/latest/runs.jsonl")
         _header, *runs = map(json.loads, journal.read_text().splitlines())
         return Measured(wall_s, journal.stat().st_mtime - began, runs)
