@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-MINUTES, SEED, REQUIRE_TESTED = "--minutes", "--seed", "--require-tested"
+MINUTES, REQUIRE_TESTED = "--minutes", "--require-tested"
 MORE_TIME = f"allow more {MINUTES}"
 LESS_LOAD = "run the gate on a less busy machine"
 WEAKLY = " on weak evidence"
@@ -36,8 +36,6 @@ class Kind(StrEnum):
 
     TOO_FEW_RUNS = "too-few-runs"
     COST_UNDECIDED = "cost-undecided"
-    ATTRIBUTION_UNFINISHED = "attribution-unfinished"
-    PERHAPS_MORE_FREQUENT = "perhaps-more-frequent"
     UNATTRIBUTED = "unattributed"
     UNCONFIRMED = "unconfirmed"
     NO_VERDICT = "no-verdict"
@@ -49,7 +47,6 @@ class Kind(StrEnum):
     NOT_SEPARATED = "not-separated"
     NOT_COMPARED = "not-compared"
     CHECKS_CHANGED = "checks-changed"
-    OLD_FAILURES = "old-failures"
     RUN_MISSING = "run-missing"
     BELOW_FLOOR = "below-floor"
     COST_UNMEASURED = "cost-unmeasured"
@@ -97,13 +94,9 @@ RULES = {
         Effect.INCONCLUSIVE, "Fewer runs were checked than a pass needs.", MINUTES, "incomplete"
     ),
     Kind.COST_UNDECIDED: Rule(Effect.INCONCLUSIVE, "A cost may have grown beyond its tolerance.", MINUTES),
-    Kind.ATTRIBUTION_UNFINISHED: Rule(
-        Effect.INCONCLUSIVE, "A failure needs more repetitions to tell whether it is new.", MINUTES
+    Kind.UNATTRIBUTED: Rule(
+        Effect.INCONCLUSIVE, "Both versions have a failure, but the base proves nothing."
     ),
-    Kind.PERHAPS_MORE_FREQUENT: Rule(
-        Effect.INCONCLUSIVE, "A simulated failure of the base may have become more frequent.", SEED
-    ),
-    Kind.UNATTRIBUTED: Rule(Effect.INCONCLUSIVE, "Repetitions cannot tell whether a failure is new."),
     Kind.UNCONFIRMED: Rule(
         Effect.INCONCLUSIVE, "A failure was neither confirmed nor cleared.", label="unconfirmed failure"
     ),
@@ -130,7 +123,6 @@ RULES = {
         Effect.WEAK,
         "The change edits a real system's test or the settings, or the base's checks do not fit it.",
     ),
-    Kind.OLD_FAILURES: Rule(Effect.WEAK, "Failures of the base may hide new ones."),
     Kind.RUN_MISSING: Rule(Effect.WEAK, "A planned run had no verdict, or sent no requests."),
     Kind.BELOW_FLOOR: Rule(Effect.WEAK, "A shortened gate made fewer runs than the default floor.", MINUTES),
     Kind.COST_UNMEASURED: Rule(Effect.WEAK, "A cost varied too much, or a setup was not measured.", MINUTES),

@@ -174,13 +174,11 @@ class Executor:
         *,
         waiting: Callable[[], None] = lambda: None,
         patience_s: float | None = None,
-        on_blocked: Callable[[float], None] = lambda _seconds: None,
     ) -> Iterator[Ended]:
         """Call ``next_job`` whenever there is room for a run ``like`` this or the last, and yield each as it ends.
 
         If it returns None, it is called again after the next result. The iteration ends when it has no job and none
-        is under way. ``waiting`` is called when nothing has ended for ``patience_s``, and ``on_blocked`` with the
-        seconds for which others have left no room for any job.
+        is under way. ``waiting`` is called when nothing has ended for ``patience_s``.
         """
         patience_s = patience_s or PATIENCE_S
         stream, last_spec = JobStream(self.admission), like
@@ -196,7 +194,7 @@ class Executor:
                     stream.waiting.append(WaitingJob(job, time.monotonic()))
             if not (has_more or stream.waiting or stream.under_way):
                 return
-            for ended in self._advance(stream, repeating(patience_s, waiting), on_blocked):
+            for ended in self._advance(stream, repeating(patience_s, waiting)):
                 stream.suspend()
                 yield ended
                 has_more, last_news = True, time.monotonic()
@@ -206,9 +204,7 @@ class Executor:
                 if self._remote is not None:
                     self._remote.capacity()  # The call makes the pool notice workers that have left.
 
-    def _advance(
-        self, stream: JobStream, heartbeat: AbstractContextManager[None], on_blocked: Callable[[float], None]
-    ) -> Iterator[Ended]:
+    def _advance(self, stream: JobStream, heartbeat: AbstractContextManager[None]) -> Iterator[Ended]:
         """Start the first waiting job if there is room for it. Otherwise wait a moment for results."""
         if stream.waiting:
             job = stream.waiting[0].job
@@ -224,7 +220,6 @@ class Executor:
             yield from starmap(self._ended, stream.collect())
         else:
             time.sleep(POLL_S)
-            on_blocked(POLL_S)
 
     def _execute_here(
         self, job: Job | Batch, ticket: Ticket, heartbeat: AbstractContextManager[None]

@@ -228,7 +228,7 @@ def retry_command(decision: Decision) -> str:
     """Return the command that may settle an inconclusive gate, or "" if no flag would help.
 
     A limitation may name a flag that needs another value. ``--minutes`` gets a larger one. Any other such flag is
-    dropped, so that the next gate draws a new ``--seed``, for example.
+    dropped.
     """
     if decision.verdict != "unknown":
         return ""

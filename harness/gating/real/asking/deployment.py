@@ -180,20 +180,13 @@ class Deployments:
             answer.summary += (
                 " Catching up between versions after a partition was not tested in both directions."
             )
-        if doubts := list(self._doubts()):
-            answer.limitations.append(doubts[-1])
+        for name, run in self._runs.items():
+            if run.unknown:
+                subject = f"{_words(name, run)} could not be checked: {run.unknown}"
+                answer.limitations = [Limitation(Kind.NOT_COMPARABLE, subject)]
         report_cases(self._bench.attribution, self._other_cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer
-
-    def _doubts(self) -> Iterator[Limitation]:
-        """Yield a limitation for each upgrade that says nothing about compatibility."""
-        for name, run in self._runs.items():
-            upgrade = _words(name, run)
-            if run.unknown:
-                yield Limitation(Kind.NOT_COMPARABLE, f"{upgrade} could not be checked: {run.unknown}")
-            elif run.failures and self._bench.has_new_failure and not self._other_cases:
-                yield Limitation(Kind.UNATTRIBUTED, f"{upgrade} failed, but so does the new version alone")
 
 
 def _canary_run(space: SearchSpace, plain: RunSpec) -> RunSpec:

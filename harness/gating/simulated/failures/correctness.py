@@ -126,6 +126,12 @@ class ChangeHunter(ChangeHunt):
         return self.short.valid + _count_long_runs(self.runner.entries.values(), "valid")
 
     @property
+    def passed_runs(self) -> int:
+        """The number of runs that were valid, or had only accepted failures."""
+        accepted = (entry for entry in self.runner.entries.values() if entry.is_accepted)
+        return self.valid_runs + self.short.accepted + _count_long_runs(accepted, "invalid")
+
+    @property
     def invalid_runs(self) -> int:
         long_runs = (entry for entry in self.runner.entries.values() if not is_rerun(entry.number))
         return self.short.invalid + _count_long_runs(long_runs, "invalid")
@@ -149,7 +155,7 @@ class ChangeHunter(ChangeHunt):
         needed_runs = self.minimum.runs
         if not self.minimum.requires_runs:
             needed_runs = min(needed_runs, RUNS_MIN)
-        return self.minimum.extra_s if self.valid_runs < needed_runs else 0.0, BATCH_S
+        return self.minimum.extra_s if self.passed_runs < needed_runs else 0.0, BATCH_S
 
 
 def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
@@ -291,7 +297,7 @@ def _limitations(hunter: ChangeHunter, jobs: int) -> list[Limitation]:
     """Return the limitations of a hunt that has found no new failure."""
     inconclusive = _reason_for_inconclusive(hunter)
     if inconclusive is None:
-        limitations = hunter.minimum.lack_of_runs(hunter.valid_runs, hunter.hunted_s)
+        limitations = hunter.minimum.lack_of_runs(hunter.passed_runs, hunter.hunted_s)
     else:
         limitations = [inconclusive]
     limitations += _reasons_for_weak_pass(hunter, jobs)
@@ -307,13 +313,13 @@ def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
         could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
         if could_not_run and not is_rerun(entry.number):
             return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
-    valid_runs = hunter.valid_runs
+    valid_runs = hunter.passed_runs
     if valid_runs < RUNS_MIN:
         needed_runs = max(RUNS_MIN, hunter.minimum.runs) if hunter.minimum.requires_runs else RUNS_MIN
         subject = f"only {count(valid_runs, 'run')} could be checked, and a pass needs {needed_runs}"
         return hunter.minimum.shortfall(subject, valid_runs / needed_runs, hunter.hunted_s)
     # The invalid runs do not count against the change, because the base has their failures too.
-    unknown_runs = hunter.scheduler.runs - valid_runs - hunter.invalid_runs
+    unknown_runs = hunter.scheduler.runs - hunter.valid_runs - hunter.invalid_runs
     if unknown_runs > valid_runs:
         return Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
     return None
