@@ -30,8 +30,10 @@ MinutesOption = Annotated[
 def register(app: typer.Typer) -> None:
     group = typer.Typer(rich_markup_mode=None)
     group.callback(invoke_without_command=True)(known)
-    group.command("accept")(accept)
-    group.command("verify")(verify)
+    group.command("accept", help="Find which faults a failure needs, and stop it from failing CI.")(accept)
+    group.command(
+        "verify", help="Repeat a failure on the working tree, and mark it as fixed unless it recurs."
+    )(verify)
     app.add_typer(group, name="known")
 
 
@@ -63,12 +65,13 @@ def known(
 
 
 def accept(
-    ids: Annotated[list[str], typer.Argument(help="Ids of the failures, or runs that had them.", metavar="ID...")],
+    ids: Annotated[
+        list[str], typer.Argument(help="Ids of the failures, or runs that had them.", metavar="ID...")
+    ],
     because: Annotated[str, typer.Option(help="Why it is accepted, such as a ticket.", metavar="TEXT")],
     minutes: MinutesOption = MINUTES,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Find which faults a failure needs, and let it fail nothing but `test` and `replay`."""
     if not because.strip():
         raise UsageError("known accept: --because: expected a reason, such as a ticket")
     return known_decisions.accept(open_store(store.absolute()), ids, " ".join(because.split()), minutes)
@@ -79,13 +82,14 @@ def verify(
     minutes: MinutesOption = MINUTES,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Run a failure's reproducer on the working tree, and mark it as fixed unless it recurs."""
     return known_decisions.verify(open_store(store.absolute()), failure, minutes)
 
 
 def _drop(failures: Known, record: Record) -> int:
     if accepted_lines.is_line(record):
-        raise UsageError(f"known: --drop: {record.id} is accepted; remove its line from {accepted_lines.FILE}")
+        raise UsageError(
+            f"known: --drop: {record.id} is accepted; remove its line from {accepted_lines.FILE}"
+        )
     if record.state != "open":
         file = committed_records.file_of(failures.root, record)
         raise UsageError(f"known: --drop: {record.id} is {record.state}; delete {file} to reopen it")

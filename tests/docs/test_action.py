@@ -251,7 +251,7 @@ def test_the_nightly_hunt_retries_what_an_earlier_night_found(origin, call, insi
         assert job.page.read_text()
         assert list(job.artifacts["splitbrain-hunt"].rglob("test_shrunk.py"))
     assert len(job.caches) == 2
-    assert "recurred, known since" in job.printed
+    assert "open failure" in job.printed
 
 
 @pytest.mark.nightly

@@ -38,6 +38,7 @@ class CampaignFailures:
     ) -> None:
         self.known = known
         self.sightings = Sightings(known)
+        self._began = utc_now()
         self._systems: dict[bytes, str] = {}
         setups = [(self._system_of_setup(spec), spec) for spec in _one_of_each_setup(specs)]
         self._hunted = setups[0][0] if is_hunt else ""
@@ -114,7 +115,7 @@ class CampaignFailures:
             is_required = record.state == "fixed" or is_covered(rerun.spec)
             covered_cells |= {attempt.cell for attempt in attempts if is_required}
             if record.id not in statuses and record not in earlier.values():
-                statuses[record.id] = _status_of_retried(rerun, attempts, counts=is_required)
+                statuses[record.id] = _status_of_retried(rerun, attempts, self._began, counts=is_required)
         for found, status in statuses.items():
             if status.is_only_in_reruns and status.state != "returned" and found in examples:
                 status.counts = examples[found].cell in covered_cells
@@ -178,7 +179,7 @@ class CampaignFailures:
         telling = [attempt for attempt in attempts if is_telling(record, attempt)]
         failed = sum(shown_in(record, attempt.failures) is not None for attempt in attempts)
         if failed or telling:
-            record.gone = "" if failed else record.gone or utc_now()
+            record.gone = "" if failed else record.gone or self._began
         if reproducer and not rerun.spec.simulated and (failed or record.id in self.sightings.by_id):
             reproducer.failed += failed
             reproducer.runs += max(failed, len(telling))
@@ -187,7 +188,7 @@ class CampaignFailures:
 _STATE_IF_SEEN: dict[str, Status] = {"open": "again", "accepted": "accepted", "fixed": "returned"}
 
 
-def _status_of_retried(rerun: Rerun, attempts: list[Entry], *, counts: bool) -> Recurrence:
+def _status_of_retried(rerun: Rerun, attempts: list[Entry], now: str, *, counts: bool) -> Recurrence:
     """Return the status of a failure that has named no run's failure, although another one may hide it."""
     record = rerun.record
     showing = [attempt for attempt in attempts if shown_in(record, attempt.failures)]
@@ -198,7 +199,7 @@ def _status_of_retried(rerun: Rerun, attempts: list[Entry], *, counts: bool) -> 
         description=record.title,
         system=record.system,
         workload=rerun.spec.workload,
-        since=record.gone or utc_now(),
+        since=record.gone or now,
         counts=counts,
         is_fixed=record.state == "fixed",
     )

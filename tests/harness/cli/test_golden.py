@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import io
 import re
 import shlex
-from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
-from harness.campaigns.runner import read_state
-from harness.cli.campaign_output import say_known
+from harness.campaigns.scheduling.run_queues import split_into_queues
 from tests.command_line import Call
 from tests.golden import assert_golden, screen_lines
 from tests.text import mentions
@@ -107,24 +103,23 @@ def test_a_broken_criterion_leads_to_its_valid_run(call: Call) -> None:
     assert "raft" in report.parent.name
 
 
-def test_a_failure_that_only_its_rerun_shows_has_a_proof(call: Call) -> None:
+def test_a_failure_that_only_its_rerun_shows_has_a_proof(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    def only_reruns(planned):
+        return split_into_queues(run for run in planned if run.number < 0)
+
     Path("c.yaml").write_text(STALE_READS)
     call("run", "c.yaml", "--jobs", "1", "--no-shrink", "--seed", "3")
-    state = read_state(
-        directory := call("run", "c.yaml", "--jobs", "1", "--no-shrink", "--seed", "3").directory
+    monkeypatch.setattr("harness.campaigns.runner.split_into_queues", only_reruns)
+    assert mentions(
+        call("run", "c.yaml", "--jobs", "1", "--no-shrink", "--seed", "3").out, "open failure", "cut off"
     )
-    assert state is not None
-    for runs, has_proof in ((state.runs, False), ([], True)):
-        with redirect_stdout(io.StringIO()) as out:
-            say_known(replace(state, runs=runs), directory)
-        assert ("cut off" in out.getvalue()) == has_proof
 
 
 def test_a_failed_hunt_names_one_run(call: Call) -> None:
     called = call(*HUNT.split(), "--bug", "short-read-quorum", "--short-runs", "50", "--first")
     assert called.code == 1, called
     assert screen_lines(called.out) <= 15
-    assert set(re.findall(r"\b[0-9a-f]{7}\b", called.out)) == {suggested(called.out)[-1]}
+    assert set(re.findall(r"(?<!failure )\b[0-9a-f]{7}\b", called.out)) == {suggested(called.out)[-1]}
     assert_golden("hunt-failed", called.out, NUMBERS | FOUND)
 
 
