@@ -120,8 +120,8 @@ class Operations:
         begin, end = self.begin[kept], self.end[kept]
         completed = end >= 0
         lines = np.sort(np.concatenate((begin, end[completed])))
-        places = (np.searchsorted(lines, positions[completed]) for positions in (begin, end))
-        return Chosen(self.history, lines, *places, self.responders)
+        first, last = (np.searchsorted(lines, positions[completed]) for positions in (begin, end))
+        return Chosen(self.history, lines, first, last, self.responders)
 
 
 def of_nemesis(history: History) -> list[Op]:

@@ -60,12 +60,14 @@ function latencyRange(seen) {
     for (let o = 0; o < O.n; o++) O.level[o] = levelOf(O.stop[o] - O.start[o]);
   }
   const lowest = [LEVEL_COUNT, LEVEL_COUNT, LEVEL_COUNT];
+  const { start, type, level } = O;
+  const { from } = V;
   let high = 0;
   for (let i = 0; i < seen.length; i++) {
     const o = seen[i];
-    if (O.type[o] === OPEN || O.start[o] < V.from) continue;
-    if (O.level[o] < lowest[O.type[o]]) lowest[O.type[o]] = O.level[o];
-    if (O.level[o] > high) high = O.level[o];
+    if (type[o] === OPEN || start[o] < from) continue;
+    if (level[o] < lowest[type[o]]) lowest[type[o]] = level[o];
+    if (level[o] > high) high = level[o];
   }
   return [lowest[OK] < LEVEL_COUNT ? lowest[OK] : Math.min(...lowest), high];
 }
@@ -83,10 +85,11 @@ function drawLatency(g, track, seen) {
   const counts = new Uint32Array(buckets.count * LEVEL_COUNT);
   const perNs = columns / (span() + 1);
   const { start, type, level } = O;
+  const { from } = V;
   for (let i = 0; i < seen.length; i++) {
     const o = seen[i];
-    if (type[o] === OPEN || start[o] < V.from) continue;
-    outcomes[rowOf[level[o]] * columns + Math.floor((start[o] - V.from) * perNs)] |= 1 << type[o];
+    if (type[o] === OPEN || start[o] < from) continue;
+    outcomes[rowOf[level[o]] * columns + Math.floor((start[o] - from) * perNs)] |= 1 << type[o];
     if (type[o] === OK) counts[Math.floor((start[o] - buckets.from) / buckets.length) * LEVEL_COUNT + level[o]]++;
   }
   const extra = seen.length < 1000 ? 1 : 0;
@@ -116,12 +119,17 @@ function percentile(counts, share) {
 }
 
 // The median, the 99th percentile and the maximum of the latencies of those operations that succeeded.
-function latenciesOf(ops) {
-  const succeeded = ops.filter((o) => O.type[o] === OK);
-  const sorted = new Float64Array(succeeded.length);
-  for (let i = 0; i < sorted.length; i++) sorted[i] = O.stop[succeeded[i]] - O.start[succeeded[i]];
-  sorted.sort();
-  return sorted.length ? [50, 99, 100].map((percent) => took(sorted[Math.ceil((sorted.length * percent) / 100) - 1])) : [];
+// `f` is the code of their function, or -1 for any.
+function latenciesOf(ops, f = -1) {
+  const { start, stop, type, invoke } = O;
+  const all = new Float64Array(ops.length);
+  let count = 0;
+  for (let i = 0; i < ops.length; i++) {
+    const o = ops[i];
+    if (type[o] === OK && (f < 0 || D.f[invoke[o]] === f)) all[count++] = stop[o] - start[o];
+  }
+  const sorted = all.subarray(0, count).sort();
+  return count ? [50, 99, 100].map((percent) => took(sorted[Math.ceil((count * percent) / 100) - 1])) : [];
 }
 
 function describeLatency(track, time) {

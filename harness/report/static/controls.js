@@ -194,6 +194,7 @@ function listen() {
   for (const id of ["tracks", "pinned"]) listenToPointers($(id));
   listenToOverview($("overview"));
   listenToTabs();
+  $("lanes").addEventListener("scroll", drawHead);
   document.addEventListener("click", followClick);
   addEventListener("hashchange", followAddress);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {

@@ -27,7 +27,7 @@ function rangeDetails() {
   for (let i = 0; i < seen.length; i++) counts[D.f[O.invoke[seen[i]]]][O.type[seen[i]]]++;
   const rows = D.fs.flatMap((f, code) => {
     if (!counts[code].some(Boolean)) return [];
-    const [median, tail, most] = D.has.times ? latenciesOf(seen.filter((o) => D.f[O.invoke[o]] === code)) : [];
+    const [median, tail, most] = D.has.times ? latenciesOf(seen, code) : [];
     return [[f, ...counts[code].map((count) => count.toLocaleString("en")), ...(D.has.times ? [median, tail, most] : [])]];
   });
   const range = period(V.from, V.to, span() > 1e7 ? 3 : 6);

@@ -38,7 +38,7 @@ let panelDrawn = null;
 function drawPanel(isUrgent) {
   clearTimeout(panelTimer);
   if (isUrgent) panelDrawn = PANELS[openTab()]?.(true);
-  else panelTimer = setTimeout(() => PANELS[openTab()]?.(false), 60);
+  else panelTimer = setTimeout(() => stale.isQueued || PANELS[openTab()]?.(false), 60);
 }
 
 function showSelection() {

@@ -69,9 +69,11 @@ function placeButtons(groups) {
 // Pinned tracks that would leave no room for the others scroll with them.
 const headHeight = () => Math.max(layout.top, Math.min(layout.head, Math.floor($("lanes").clientHeight * PINNED_SHARE)));
 
-// The top of the picture is copied to a canvas that does not scroll.
+// Once the tracks are scrolled, the top of the picture is copied to a canvas that stays.
 function drawHead() {
   const g = frame($("pinned"), scale(layout.width, layout.left, V), headHeight());
+  if (!$("lanes").scrollTop) return;
+  fill(g, ink.page, 0, 0, g.width, g.height);
   g.c.resetTransform();
   g.c.drawImage($("tracks"), 0, 0);
 }
