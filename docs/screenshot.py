@@ -22,8 +22,7 @@ from pathlib import Path
 DOCS = Path(__file__).resolve().parent
 PULL_REQUEST = "primary-backup-bug-duplicate-ack"
 GATE_SIZE, FAILURE_SIZE = "1100,610", "1280,800"
-RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 2"
-STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
+RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,860"
 ONLY_STEPS = "#tab=steps&split=0"
 RUN_SIZE, CAMPAIGN_SIZE = "1280,860", "1100,568"
@@ -59,18 +58,12 @@ def photograph(browser: str, report: Path, picture: str, size: str, directory: s
     run([browser, *FLAGS, f"--window-size={size}", *sandbox, *files, report.as_uri() + view], directory)
 
 
-def fail_and_shrink(flags: str, directory: str) -> None:
-    # The store's path is relative, so that the report shows no path of this machine.
-    run([*SPLITBRAIN, "test", *flags.split(), "--store", "store"], directory, code=1)
-    run([*SPLITBRAIN, "shrink", "latest", "--jobs", "1", "--store", "store"], directory)
-
-
 def readme_pictures(browser: str, directory: str) -> None:
     """Photograph the report of a planted bug, a sequence diagram, and the campaign ``protocols``."""
     report = Path(directory, "store", "latest", "report.html")
-    fail_and_shrink(RUN, directory)
+    # The store's path is relative, so that the report shows no path of this machine.
+    run([*SPLITBRAIN, "test", *RUN.split(), "--store", "store"], directory, code=1)
     photograph(browser, report, "report.png", RUN_SIZE, directory)
-    fail_and_shrink(STEPS_RUN, directory)
     photograph(browser, report, "steps.png", STEPS_SIZE, directory, ONLY_STEPS)
     run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
     photograph(browser, report, "protocols.png", CAMPAIGN_SIZE, directory)
