@@ -31,9 +31,7 @@ def register(app: typer.Typer) -> None:
     group = typer.Typer(rich_markup_mode=None)
     group.callback(invoke_without_command=True)(known)
     group.command("accept", help="Find which faults a failure needs, and stop it from failing CI.")(accept)
-    group.command(
-        "verify", help="Repeat a failure on the working tree, and mark it as fixed unless it recurs."
-    )(verify)
+    group.command("verify", help="Repeat a failure, and mark it as fixed unless it recurs.")(verify)
     app.add_typer(group, name="known")
 
 
