@@ -9,13 +9,16 @@ from msgspec.structs import replace
 
 from checkers import history
 from checkers.columns import FAIL
+from checkers.result import Anomaly
 from harness.diagnosis.case import of_run
 from harness.diagnosis.events import operation_words
+from harness.diagnosis.findings import findings
 from harness.diagnosis.operations import responding_nodes
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.storage import run_reader
 from nemeses.fault import Fault
+from tests.harness.diagnosis import runs
 
 
 def operations(directory):
@@ -58,6 +61,16 @@ def test_an_error_from_a_retry_belongs_to_the_node_that_sent_it(tmp_path):
         (node,) = responding_nodes(operation)
         assert node != operation.invoke.node
         assert f"failed on {node}" in operation_words(operation)
+
+
+@pytest.mark.parametrize(("system", "is_named"), [("raft", True), ("redis", False)])
+def test_a_checkers_text_keeps_the_node_that_was_asked_only_if_that_responded(tmp_path, system, is_named):
+    run = runs.Run()
+    cited = run.does(10**9, 2 * 10**9, "n1", "read", None, 1)
+    run.write(tmp_path, runs.invalid("mine", Anomaly("odd", cited, explanation="the read on n1 is odd")))
+    (tmp_path / "run.yaml").write_text(f"{{system: {system}, nodes: 3}}")
+    (incident,) = findings(of_run(run_reader.read(tmp_path)), []).incidents
+    assert ("n1" in incident.quote, "odd" in incident.quote) == (is_named, True)
 
 
 @pytest.mark.nightly
