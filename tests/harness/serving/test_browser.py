@@ -107,6 +107,6 @@ def test_a_report_works_as_from_disk(page, served) -> None:
     page.visit(f"{served.url}store/raft/20261124T120000Z-7/report.html")
     assert page.eval("splitbrain.ready.then(() => splitbrain.visibleOps().length)") > 10
     place = page.eval("document.querySelector('.place').textContent")
-    assert place.startswith("raft/20261124T120000Z-7, 2026-11-24 12:00 UTC")
+    assert place.startswith("raft, 2026-11-24 12:00 UTC")
     assert page.eval("document.querySelector('#served a').checkVisibility()")
     assert page.errors == []
