@@ -53,6 +53,8 @@ class Invariants(Stepwise):
                 self._warnings.append(Tolerated(kind, 1, WARNINGS[kind], example=example))
         elif event.kind == "invariant":
             name, why = event.data.get("name"), event.data.get("why")
+            place = event.data.get("rule")
+            rule = rule_in(str(why)) or (place and f"{name} ({place})")
             self._report(
                 "invariant-violated",
                 [],
@@ -61,7 +63,7 @@ class Invariants(Stepwise):
                 + (f": {why}" if why else ""),
                 node=event.node,
                 invariant=name,
-                **({"cause": rule} if (rule := rule_in(str(why))) else {}),
+                **({"cause": rule} if rule else {}),
                 **({"raised": raised} if (raised := event.data.get("raised")) else {}),
             )
 

@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
-from types import CoroutineType, GeneratorType
+from types import CodeType, CoroutineType, GeneratorType
 from typing import Any, NamedTuple
 
 from harness.errors import one_line
@@ -37,6 +37,8 @@ class _Violation(NamedTuple):
     source: dict[str, str]
     raised: str = ""
     """the type of the exception, if the invariant raised one that is no failed assertion"""
+    rule: str = ""
+    """which of a step invariant's assertions failed"""
 
 
 class Invariants:
@@ -140,7 +142,9 @@ class Invariants:
                 try:
                     result = invariant(node, core, event, effects, now)
                 except Exception as e:  # noqa: BLE001  as in ``_violation``
-                    self._end(node, invariant, _raised(invariant, e), is_rule=isinstance(e, AssertionError))
+                    is_rule = isinstance(e, AssertionError)
+                    broken = _raised(invariant, e)._replace(rule=_rule_of(e) if is_rule else "")
+                    self._end(node, invariant, broken, is_rule=is_rule)
                     continue
                 if result is not None and (violation := _returned(invariant, result)):
                     self._end(node, invariant, violation, is_rule=True)
@@ -180,8 +184,11 @@ class Invariants:
         world, only = self._world, self._world.only
         world.only = only and "invariant"  # a trace that takes only crashes takes this failure too
         raised = {"raised": violation.raised} if violation.raised else {}
+        rule = {"rule": violation.rule} if violation.rule else {}
         world.trace(
-            node, "invariant", {"name": name, "why": one_line(violation.why), **violation.source, **raised}
+            node,
+            "invariant",
+            {"name": name, "why": one_line(violation.why), **violation.source, **raised, **rule},
         )
         world.only = only
 
@@ -208,10 +215,21 @@ def _raised(invariant: object, error: Exception) -> _Violation:
     if not isinstance(error, AssertionError):
         kind = type(error).__name__
         return _Violation(f"the invariant raised {kind}: {error}", _definition(invariant), kind)
+    code, line = _place_of(error)
+    why = str(error).partition("\n")[0]  # pytest adds lines with memory addresses
+    return _Violation(why, _source_at(code.co_filename, code.co_firstlineno, line))
+
+
+def _place_of(error: Exception) -> tuple[CodeType, int]:
     frames = traceback.walk_tb(error.__traceback__)
     *_, (frame, line) = (place for place in frames if "__tracebackhide__" not in place[0].f_locals)
-    why = str(error).partition("\n")[0]  # pytest adds lines with memory addresses
-    return _Violation(why, _source_at(frame.f_code.co_filename, frame.f_code.co_firstlineno, line))
+    return frame.f_code, line
+
+
+def _rule_of(error: Exception) -> str:
+    """Name a failed assertion by its function, or by its source if that is the invariant as a whole."""
+    code, line = _place_of(error)
+    return linecache.getline(code.co_filename, line).strip() if code.co_name == "__call__" else code.co_name
 
 
 def _returned(invariant: object, result: object) -> _Violation | None:

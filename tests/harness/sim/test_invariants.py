@@ -7,8 +7,10 @@ from msgspec.structs import replace
 
 from fleet import notes
 from fleet.hybrid.system import SYSTEM as HYBRID
+from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
+from harness.running.run import Recording
 from harness.sim.cluster import SimCluster
 from nemeses.port import Damage
 from nemeses.types.disk import LOST
@@ -17,6 +19,7 @@ from nodes.kernel import Persist, Stored
 from nodes.raft.invariants import persistence
 from nodes.raft.messages import HardState
 from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS
 from tests.harness.sim import puppet
 from tests.harness.sim.puppet import FAST, Stage
 
@@ -115,6 +118,29 @@ def test_the_invariants_of_raft_end_when_a_term_that_was_sent_is_lost_with_its_d
         await stage.sleep(1000)
 
     assert stage.play(scene).violations() == []
+
+
+@pytest.mark.parametrize(
+    ("broken", "key"),
+    [
+        ("own", "Rules (_check_votes)"),
+        ("inline", 'Rules (assert broken != "inline")'),
+        ("named", "QuorumKept"),
+    ],
+)
+def test_the_rules_of_one_step_invariant_are_different_failures(monkeypatch, broken, key):
+    class Rules:
+        def __call__(self, *_):
+            assert broken != "inline"
+            self._check_votes()
+
+        def _check_votes(self):
+            raise AssertionError("QuorumKept: n0 has none" if broken == "named" else "n0 voted twice")
+
+    monkeypatch.setitem(SYSTEMS, "raft", replace(RAFT, step_invariants=(Rules,)))
+    recording = Recording(make_plan(RunSpec(nodes=1, time_limit=1, rate=5)), None)
+    [failure] = recording.failures(recording.make_and_check(None))
+    assert (failure.key, failure.has_ended_rules) == (f"invariant {key}", True)
 
 
 def test_an_invariant_that_does_not_watch_syncs_sees_only_the_steps_of_the_core():
