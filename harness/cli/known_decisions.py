@@ -43,11 +43,15 @@ def accept(store: Store, names: Sequence[str], because: str, minutes: float) -> 
             search = NeedsSearch(trials, spec, note)
             search.run()
             if known.is_earlier(record) and not search.has_recurred:
-                raise UsageError(f"known accept: {record.id} is of an earlier release; let a hunt retry it first")
+                raise UsageError(
+                    f"known accept: {record.id} is of an earlier release; let a hunt retry it first"
+                )
             other = split_off(known, record)
             record.state, record.because, record.decided = "accepted", because, _now(spec)
         file = known.commit(record)
         say(f"needs: {record.needs_in_words} ({count(search.runs, 'run')})")
+        if further := [anomaly for anomaly in record.anomalies if anomaly != record.key]:
+            say_lines([f"covers: {', '.join(further)}"])
         if not search.has_recurred:
             say("it did not recur, so it is taken to need all the faults of its run", "yellow")
         elif trials.is_over:
@@ -57,7 +61,10 @@ def accept(store: Store, names: Sequence[str], because: str, minutes: float) -> 
             known.save(other)
             assert other.reproducer is not None
             faults = listing(other.reproducer.faults) or "no fault"
-            say(f"runs without those faults, such as one with {faults}, are now the open failure {other.id}", "yellow")
+            say(
+                f"runs without those faults, such as one with {faults}, are now the open failure {other.id}",
+                "yellow",
+            )
     return OK
 
 
@@ -83,7 +90,9 @@ def verify(store: Store, name: str, minutes: float) -> int:
     record = known.named(name)
     say_lines([f"failure {record.id}: {record.title}"], "bold")
     if known.is_earlier(record):
-        raise UsageError(f"known verify: {record.id} is of an earlier release; let a hunt retry it, or use --drop")
+        raise UsageError(
+            f"known verify: {record.id} is of an earlier release; let a hunt retry it, or use --drop"
+        )
     with _trials(known, store, record, minutes) as (trials, spec, note):
         found = verifying.verify(trials, spec, note)
         decided = _now(spec)
@@ -96,7 +105,10 @@ def verify(store: Store, name: str, minutes: float) -> int:
     if not found.is_gone:
         unclear = found.having("unclear")
         why = "allow more --minutes" if trials.is_over else f"the others could not show it: {unclear[-1].why}"
-        say_lines([f"inconclusive: {found.passed} of the {found.needed} runs that it needs passed; {why}"], "bold yellow")
+        say_lines(
+            [f"inconclusive: {found.passed} of the {found.needed} runs that it needs passed; {why}"],
+            "bold yellow",
+        )
         return UNKNOWN
     failed, runs = record.rate
     assert record.reproducer is not None
@@ -138,7 +150,9 @@ def _trials(
     """Build the working tree. Yield the trials of a failure, its reproducer, and a function that shows progress."""
     with reproducing(known, record) as spec:
         working_build.rebuild(spec)
-        make_plan(spec)  # A reproducer that no longer fits the project is an error, and says nothing about the failure.
+        make_plan(
+            spec
+        )  # A reproducer that no longer fits the project is an error, and says nothing about the failure.
         directory = store.new(f"failure-{record.id}", spec.seed, latest=False)
         with Executor() as executor, status_line("starting") as note:
             yield Trials(known, record, executor, directory, time.monotonic() + 60 * minutes), spec, note

@@ -59,6 +59,10 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
     """whether it violates isolation, where one defect shows as different anomalies from run to run"""
     faults: tuple[str, ...] = ()
     """the types of the faults that had begun when it showed (fault_types.py)"""
+    other_faults: dict[str, tuple[str, ...]] = {}
+    """the same for each of its ``anomalies`` that followed other types"""
+    has_ended_rules: bool = False
+    """whether it broke one of several rules of an invariant, whose others were not checked after that"""
     description: str = ""
     """what happened, in words"""
     id: str = ""
@@ -110,6 +114,11 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
         return tuple(dict.fromkeys((*self.invariants, *(one for one in self.signs if one not in unnamed))))
 
     @property
+    def consequences(self) -> list[str]:
+        """Its ``anomalies``, except those that showed only after a further type of fault, as another bug would."""
+        return [one for one in self.anomalies if set(self.other_faults.get(one, ())) <= set(self.faults)]
+
+    @property
     def has_cause(self) -> bool:
         """Whether it has a crash or an error that says more than that time ran out."""
         return bool(self.crash or (self.error and not is_timeout(self.error)))
@@ -133,12 +142,22 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
         """Return whether it is the failure with this key, or has that one among its further anomalies."""
         return key == self.key or (not self.crash and key in self.anomalies)
 
+    def may_mask(self, key: str) -> bool:
+        """Return whether its run cannot tell that the failure with this key is absent."""
+        return self.includes(key) or (self.has_ended_rules and key.startswith(INVARIANT))
 
-def of_anomaly(anomaly: str, faults: tuple[str, ...] = ()) -> Identity:
-    """Return the failure that is one of the ``Identity.anomalies`` of an accepted one."""
-    if anomaly.startswith(INVARIANT):
-        return Identity(ANY_INVARIANT, invariants=(anomaly,), faults=faults, is_beside_accepted=True)
-    return Identity(anomaly, faults=faults, is_beside_accepted=True)
+    def further(self, anomalies: Sequence[str]) -> Identity:
+        """Return the failure that consists of these of its ``anomalies``, and is named after the first."""
+        first, *others = anomalies
+        faults = {one: self.other_faults.get(one, self.faults) for one in anomalies}
+        return Identity(
+            ANY_INVARIANT if first.startswith(INVARIANT) else first,
+            also=tuple(one for one in others if not one.startswith(INVARIANT)),
+            invariants=tuple(one for one in anomalies if one in self.invariants),
+            faults=faults[first],
+            other_faults=faults,
+            is_beside_accepted=True,
+        )
 
 
 def title_of(key: str, sign: str = "", results: Iterable[Result] = ()) -> str:
@@ -198,7 +217,12 @@ def _identity(found: _Found, faults_before: Callable[[Sequence[Anomaly]], Iterab
     violations = sorted((pair for pair in found if _is_of_state(*pair)), key=lambda pair: _moment(pair[1]))
     outages = [a for r, a in found if declared.anomaly_type(r, a.type).evidence is Evidence.OUTAGE]
     outages = outages if _is_of_service(result, worst) else []
-    first = [violations[0][1]] if violations else [a for r, a in found if _signature(r, a) == sign]
+    rules = tuple(dict.fromkeys(_rule(*pair) for pair in violations))
+    by_name: dict[str, list[Anomaly]] = {}
+    for pair in found:
+        by_name.setdefault(_rule(*pair), []).append(pair[1])
+    faults = {name: tuple(sorted(set(faults_before(anomalies)))) for name, anomalies in by_name.items()}
+    own_faults = faults[rules[0] if rules else _rule(result, worst)]
     identity = Identity(
         sign,
         requests=tuple(
@@ -208,9 +232,11 @@ def _identity(found: _Found, faults_before: Callable[[Sequence[Anomaly]], Iterab
         also=tuple(also),
         crash=_shortened(facts.exception or facts.exit),
         cause="" if facts.invariant else facts.cause,
-        invariants=tuple(dict.fromkeys(_rule(*pair) for pair in violations)),
+        invariants=rules,
         of_transactions=bool(facts.txns),
-        faults=tuple(sorted(set(faults_before(first)))),
+        faults=own_faults,
+        other_faults={name: types for name, types in faults.items() if types != own_faults},
+        has_ended_rules=any(anomaly.facts.invariant and anomaly.facts.cause for _, anomaly in violations),
     )
     description = title_of(identity.key, sign, [result for result, _ in found])
     if facts.assertion is not None:

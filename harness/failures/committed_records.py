@@ -34,6 +34,7 @@ FIELDS = (
     "key",
     "needs",
     "anomalies",
+    "is_beside_accepted",
     "first",
     "decided",
     "reproducer",

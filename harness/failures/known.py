@@ -9,7 +9,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.diagnosis.identity import Identity, of_anomaly
+from harness.diagnosis.identity import Identity
 from harness.errors import UsageError, nearest
 from harness.failures import accepted_lines, committed_records, stored_records
 from harness.failures.record import Record, failure_id
@@ -73,13 +73,13 @@ class Known:
         """Return the failures of a run with their ids. This depends on no other run of the same campaign.
 
         An accepted failure covers only the anomalies that it is known to have, and a crash covers its outage. The
-        first anomaly beyond those is a further failure.
+        anomalies beyond those are a further failure.
         """
         found = {one.id: one for failure in failures for one in self._with_uncovered(system, failure)}
         return list(found.values())
 
-    def _with_uncovered(self, system: str, failure: Identity) -> Iterator[Identity]:
-        anomalies = () if failure.crash else failure.anomalies
+    def _with_uncovered(self, system: str, whole: Identity) -> Iterator[Identity]:
+        failure, anomalies = whole, () if whole.crash else whole.anomalies
         covered: set[str] = set()
         while True:
             record = self._record_of(system, failure)
@@ -92,7 +92,7 @@ class Known:
             uncovered = [anomaly for anomaly in anomalies if anomaly not in covered]
             if not uncovered:
                 return
-            failure = of_anomaly(uncovered[0], failure.faults)
+            failure = whole.further(uncovered)
 
     def _record_of(self, system: str, failure: Identity) -> Record | None:
         fitting = (record for record in self.records.values() if _fits(record, system, failure))
@@ -131,6 +131,8 @@ class Known:
 def _fits(record: Record, system: str, failure: Identity) -> bool:
     if accepted_lines.is_line(record):
         return accepted_lines.covers(record, system, failure)
+    if record.state == "accepted" and record.is_beside_accepted and not failure.is_beside_accepted:
+        return False
     return record.system == system and record.key == failure.key and record.can_follow(failure.faults)
 
 

@@ -13,14 +13,14 @@ from itertools import batched
 
 from msgspec.structs import replace
 
+from harness.diagnosis.fault_types import types_in
 from harness.diagnosis.identity import Identity
 from harness.errors import HarnessError, UsageError
 from harness.failures.known import Known, shown_in
 from harness.failures.record import Example, Record, Reproducer, with_fewest_faults
 from harness.failures.repeating import Trials, attempt
 from harness.failures.sightings import reproducer_in
-from harness.failures.varied_schedules import with_only, with_related
-from harness.planning.plan import make_plan
+from harness.failures.varied_schedules import with_only, with_related, with_schedule
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.shrinking.search import shrink
@@ -30,6 +30,8 @@ RATE_RUNS = {True: 30, False: 5}
 """The reproducer's rate is measured in this many runs, by whether they are simulated."""
 TRIES_MAX = {True: 100, False: 10}
 """A schedule gets as many runs as that rate requires, but at most this many."""
+WHOLE_RUNS, WHOLE_TRIES = 3, 10
+"""This many of the simulated runs that found the failure are varied too, each with this many seeds."""
 
 
 class NeedsSearch:
@@ -53,8 +55,7 @@ class NeedsSearch:
         record.needs = None
         if spec.simulated and not record.reproducer.is_shrunk:
             spec = self._shrunk(spec)
-        if spec.nemesis:
-            spec = replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults)
+        spec = with_schedule(spec)
         best = self._measure(spec, 1 if is_brief else RATE_RUNS[spec.simulated])
         self.has_recurred = best is not None
         if best is None:
@@ -67,7 +68,27 @@ class NeedsSearch:
             return
         self._note(f"it follows {listing(best.faults) or 'no fault'}; trying related faults")
         related = self._shown_by(list(with_related(best.spec, best.faults)), is_one_enough=False)
+        if spec.simulated:
+            related += self._in_whole_runs(best.faults)
         record.needs = [example.faults for example in with_fewest_faults([best, *related])]
+
+    def _in_whole_runs(self, needed: list[str]) -> list[Example]:
+        """Repeat runs that found the failure with only the faults that it needs, and then with related ones.
+
+        A minimal run seldom fails with other seeds or faults, and ends before the failure has had its consequences.
+        """
+        spec, shown = self._spec, []
+        found = [example.spec for example in self._record.examples if set(needed) <= set(example.faults)]
+        for whole in [run for run in found if run.simulated][:WHOLE_RUNS]:
+            here = replace(whole, system=spec.system, version=spec.version, checks_from=spec.checks_from)
+            reduced = with_only(with_schedule(here), needed)
+            attempts = [attempt(reduced, number) for number in range(WHOLE_TRIES)]
+            if self._shown_by(attempts, is_one_enough=False, tries=1):
+                shown += self._shown_by(
+                    list(with_related(reduced, needed)), is_one_enough=False, tries=WHOLE_TRIES
+                )
+        # Random rounds have faults of all types, whatever their schedule says.
+        return [example for example in shown if set(example.faults) <= set(types_in(example.spec.faults))]
 
     def _shrunk(self, spec: RunSpec) -> RunSpec:
         """Make the reproducer minimal, which removes faults far more surely than other seeds can."""
@@ -110,10 +131,10 @@ class NeedsSearch:
         smaller = [one for one in self._shown_by(specs, is_one_enough=True) if len(one.faults) < len(types)]
         return min(smaller, key=lambda example: len(example.faults), default=None)
 
-    def _shown_by(self, specs: Sequence[RunSpec], *, is_one_enough: bool) -> list[Example]:
+    def _shown_by(self, specs: Sequence[RunSpec], *, is_one_enough: bool, tries: int = 0) -> list[Example]:
         """Try each schedule in turn, until it has shown the failure or has passed often enough."""
         trials = self._trials
-        tries = min(TRIES_MAX[self._spec.simulated], self._record.clearing_runs)
+        tries = tries or min(TRIES_MAX[self._spec.simulated], self._record.clearing_runs)
         waiting = [(spec, number) for number in range(tries) for spec in specs]
         shown: list[Example] = []
         while waiting and not trials.is_over and not (shown and is_one_enough):
@@ -131,7 +152,7 @@ class NeedsSearch:
         record = self._record
         own = [failure for failure in failures if failure.id == record.id]
         record.anomalies = list(
-            dict.fromkeys([*record.anomalies, *(a for one in own for a in one.anomalies)])
+            dict.fromkeys([*record.anomalies, *(a for one in own for a in one.consequences)])
         )
         return [Example(spec, list(failure.faults)) for failure in own]
 
@@ -156,6 +177,7 @@ def split_off(known: Known, record: Record) -> Record | None:
         system=record.system,
         key=record.key,
         anomalies=record.anomalies,
+        is_beside_accepted=record.is_beside_accepted,
         first=record.first,
         last=record.last,
         failed_runs=len(others),

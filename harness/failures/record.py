@@ -70,7 +70,9 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
     needs: list[list[str]] | None = None
     """Sets of fault types, any of which suffices. None: no experiment has shown them."""
     anomalies: list[str] = []
-    """``Identity.anomalies`` of its runs. Accepting the failure accepts no others."""
+    """``Identity.consequences`` of its runs. Accepting the failure accepts no others."""
+    is_beside_accepted: bool = False
+    """whether it has shown only beside an accepted failure. Accepting it then excuses no run that has it alone."""
     first: Seen | None = None
     last: Seen | None = None
     decided: Seen | None = None

@@ -74,7 +74,12 @@ def is_telling(record: Record, entry: Entry) -> bool:
     if entry.verdict == "unknown" and entry.undecided in ("", "run", "starved", _checker_of(record)):
         return False
     has_served = entry.ok or not entry.operations or entry.use is None
-    return bool(has_served) and not any(failure.is_total_outage for failure in entry.failures)
+    return bool(has_served) and not _masking(record, entry.failures)
+
+
+def _masking(record: Record, failures: Sequence[Identity]) -> list[str]:
+    """Return the titles of the failures behind which a run may have had this one."""
+    return [one.title for one in failures if one.is_total_outage or one.may_mask(record.key)]
 
 
 def _checker_of(record: Record) -> str:
@@ -95,9 +100,8 @@ def simulated_trial(known: Known, record: Record, spec: RunSpec) -> Trial:
     undecided = [
         one.why for one in results if one.verdict == "unknown" and one.checker == _checker_of(record)
     ]
-    outages = [failure.title for failure in failures if failure.is_total_outage]
-    why = next(iter((*undecided, *outages)), "")
-    return Trial("unclear" if undecided or outages else "absent", spec, failures, why)
+    reasons = [*undecided, *_masking(record, failures)]
+    return Trial("unclear" if reasons else "absent", spec, failures, next(iter(reasons), ""))
 
 
 @dataclass

@@ -38,6 +38,8 @@ class Sighted:
     first: Seen | None = None
     """when an earlier release first saw it, under another name"""
     anomalies: dict[str, None] = field(default_factory=dict)
+    is_beside_accepted: bool = True
+    """whether that holds for all of these runs"""
     examples: list[Example] = field(default_factory=list)
 
 
@@ -55,7 +57,8 @@ class Sightings:
         for failure in failures:
             sighted = self.by_id.setdefault(failure.id, Sighted(system, failure))
             sighted.runs += runs
-            sighted.anomalies |= dict.fromkeys(failure.anomalies)
+            sighted.anomalies |= dict.fromkeys(failure.consequences)
+            sighted.is_beside_accepted &= failure.is_beside_accepted
             sighted.examples = with_fewest_faults([*sighted.examples, Example(spec, list(failure.faults))])
 
     def remember(self, directories: Mapping[str, Path]) -> None:
@@ -75,9 +78,13 @@ class Sightings:
 
 
 def _add_sighting(known: Known, record: Record, sighted: Sighted, directory: Path | None) -> None:
+    if record.state != "accepted":  # Only its file says what that covers.
+        record.anomalies = list(dict.fromkeys([*record.anomalies, *sighted.anomalies]))
+        record.is_beside_accepted = sighted.is_beside_accepted and (
+            record.is_beside_accepted or not record.first
+        )
     record.last = Seen(utc_now())
     record.failed_runs += sighted.runs
-    record.anomalies = list(dict.fromkeys([*record.anomalies, *sighted.anomalies]))
     if record.needs is None:
         record.examples = with_fewest_faults([*record.examples, *sighted.examples])
     if directory is not None:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from msgspec.structs import replace
 
 from harness.diagnosis.fault_types import CRASH_POINT, OF_STEPS, type_of
-from harness.planning.plan import is_valid
+from harness.planning.plan import is_valid, make_plan
 from harness.planning.spec import RunSpec
 from nemeses import registry
 from nemeses.crash_points import KILL, POWER_LOSS, SWEEP
@@ -33,6 +33,13 @@ SHAPES = {
 }
 """These types can stand in for a related one. They take this variant, unless they have one of the same name."""
 CRASHES_AT_STEPS = ("crash-on-send", "crash-on-write")
+
+
+def with_schedule(spec: RunSpec) -> RunSpec:
+    """Return a run that states the faults that it would draw."""
+    return (
+        replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults) if spec.nemesis else spec
+    )
 
 
 def with_only(spec: RunSpec, kept: Collection[str]) -> RunSpec:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from harness.comparing.significance import fisher
 from harness.diagnosis.fault_types import types_in
-from harness.diagnosis.identity import Identity, of_anomaly
+from harness.diagnosis.identity import Identity
 from harness.failures.needs import NeedsSearch, split_off
 from harness.failures.record import Record, implied_by
 from harness.failures.repeating import attempt
@@ -194,7 +194,7 @@ class Attribution:
             case = self._case_of(failure, run, arms)
             yield case, failure
             if self.origin(case) == "old" and not (failure.crash or failure.is_accepted):
-                further = (of_anomaly(anomaly, failure.faults) for anomaly in failure.anomalies[1:])
+                further = (failure.further([anomaly]) for anomaly in failure.anomalies[1:])
                 lacking = [other for other in further if not self.base_has(other)]
                 for other in self.known.identified(lacking[:1]):
                     yield self._case_of(other, run, arms, is_side_effect=True), other

@@ -2,6 +2,7 @@
 
 from itertools import permutations
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -12,12 +13,15 @@ from harness.errors import UsageError
 from harness.failures import accepted_lines
 from harness.failures.known import Known, shown_in
 from harness.failures.record import Record, Reproducer, Seen, failure_id
+from harness.failures.repeating import is_telling
+from harness.failures.sightings import Sightings
 from harness.failures.systems import system_of
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 from nemeses.fault import Fault
 
 LOST, STALE = "set-full:lost", "set-full:stale"
+HARMLESS = "invariant harmless"
 
 
 def record(key=LOST, **fields):
@@ -89,6 +93,55 @@ def test_an_accepted_invariant_hides_no_later_one():
     first, second = (accepted(key, needs=[[]]) for key in run.invariants)
     assert identified([first], run) == [(first.id, True), (second.id, False)]
     assert identified([first, second], run) == [(first.id, True), (second.id, True)]
+
+
+def test_a_further_anomaly_is_judged_by_the_faults_before_it():
+    harmless, old_loss = accepted(HARMLESS, needs=[[]]), accepted()
+    for fault, is_covered in (("power-loss", True), ("kill", False)):
+        run = Identity(LOST, invariants=(HARMLESS,), other_faults={LOST: (fault,)})
+        _, loss = Known([harmless, old_loss]).identified("db", [run])
+        assert (loss.faults, loss.is_accepted) == ((fault,), is_covered)
+
+
+def sighted(known, *failures):
+    sightings = Sightings(known)
+    for failure in failures:
+        sightings.add("db", RunSpec(), known.identified("db", [failure]))
+    sightings.remember({})
+
+
+@pytest.mark.parametrize(("faults", "anomalies"), [((), [HARMLESS, LOST]), (("power-loss",), [HARMLESS])])
+def test_an_anomaly_after_a_further_fault_is_no_consequence(faults, anomalies):
+    sighted(known := Known(), Identity(LOST, invariants=(HARMLESS,), other_faults={LOST: faults}))
+    assert [one.anomalies for one in known.records.values()] == [anomalies]
+
+
+@pytest.mark.parametrize("was_alone", [False, True])
+def test_an_accepted_consequence_is_no_excuse_for_that_anomaly_alone(was_alone):
+    known = Known([accepted(HARMLESS, needs=[[]])])
+    beside, alone = Identity(LOST, also=(STALE,), invariants=(HARMLESS,)), Identity(LOST)
+    sighted(known, *[alone] * was_alone)
+    sighted(known, beside)
+    assert [one.is_accepted for one in known.identified("db", [beside])] == [True, False]
+    loss = known.records[failure_id("db", LOST)]
+    loss.state, loss.needs = "accepted", [[]]
+    assert [one.is_accepted for one in known.identified("db", [beside])] == [True, True]
+    assert [one.is_accepted for one in known.identified("db", [alone])] == [was_alone]
+
+
+@pytest.mark.parametrize(
+    ("key", "other", "can_tell"),
+    [
+        (LOST, Identity(STALE), True),
+        (LOST, Identity(STALE, also=(LOST,), is_accepted=True), False),
+        (LOST, Identity(LOST, id="0000002", is_accepted=True), False),
+        ("invariant other", Identity(LOST, invariants=(HARMLESS,)), True),
+        ("invariant other", Identity(LOST, invariants=(HARMLESS,), has_ended_rules=True), False),
+    ],
+)
+def test_a_run_does_not_clear_a_failure_that_another_one_may_mask(key, other, can_tell):
+    entry = SimpleNamespace(verdict="invalid", ok=1, failures=[other])
+    assert is_telling(record(key), entry) is can_tell
 
 
 def test_an_accepted_crash_covers_its_outage():

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
@@ -82,6 +83,17 @@ def test_a_failure_that_does_not_recur_needs_all_that_its_run_had():
     assert (search.has_recurred, trials.record.needs) == (False, [["kill", "partition"]])
 
 
+@pytest.mark.parametrize(("examples", "needs"), [(0, [["partition"]]), (1, [["partition"], ["pause"]])])
+def test_related_faults_are_also_tried_in_the_runs_that_found_the_failure(examples, needs):
+    minimal, whole = run_with("partition"), replace(run_with("clock", "partition"), seed=1000)
+    trials = trials_of(
+        minimal, lambda types, seed: "partition" in types or (seed > 1000 and "pause" in types)
+    )
+    trials.record.examples = [Example(whole, ["clock", "partition"])] * examples
+    NeedsSearch(trials, minimal).run()
+    assert trials.record.needs == needs
+
+
 def test_runs_that_lacked_the_needs_become_another_failure():
     trials = trials_of(run_with("power-loss"), None)
     record = trials.record
@@ -125,3 +137,6 @@ def test_only_the_faults_before_the_anomaly_count():
             [Result("invalid", "set-full", [Anomaly("lost", cited)])], history, TraceFile(b"")
         )
         assert failure.faults == faults
+    results = [Result("invalid", "set-full", [Anomaly("lost", [3]), Anomaly("stale", [4])])]
+    [failure] = failures_of(results, history, TraceFile(b""))
+    assert (failure.consequences, "kill" in failure.further(["set-full:stale"]).faults) == ([LOST], True)
