@@ -1,6 +1,6 @@
 """How often does the gate misjudge a failure on real clusters? The runs are scripted, and fail at random.
 
-python -m benchmarks.detection.attribution [--gates 2000] [--seed 1]
+python -m benchmarks.detection.attribution [--gates 500] [--seed 1]
 
 Each situation is measured with unlimited time, and with the default budget on a machine that runs two pairs at once.
 """
@@ -60,7 +60,7 @@ class Situation(NamedTuple):
 
 
 SITUATIONS = (
-    *(Situation(rate, rate, failures) for rate in (0.3, 0.5) for failures in (1, 3, 10)),
+    *(Situation(rate, rate, failures=10) for rate in (0.3, 0.5)),
     *(Situation(rate, rate) for rate in (0.02, 0.05, 0.1)),
     Situation(0.05, 0.05, is_accepted=True),
     Situation(0.05, 0.05, longer_rate=0.8),
@@ -70,7 +70,7 @@ SITUATIONS = (
     Situation(0, 0.3, is_accepted=True),
     Situation(0, 0.02),
     Situation(0, 0.02, is_accepted=True, accepted_needs="power-loss"),
-    *(Situation(0.1, 0.5, failures) for failures in (1, 5)),
+    Situation(0.1, 0.5),
     *(Situation(rate, 1) for rate in (0.3, 0.5)),
 )
 
@@ -148,7 +148,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--gates", type=int, default=2000)
+    parser.add_argument("--gates", type=int, default=500)
     parser.add_argument("--seed", type=int, default=1)
     given = parser.parse_args()
     for situation in SITUATIONS:

@@ -351,7 +351,7 @@ class Attribution:
         if reproducer and 0 < needed <= reproducer.rounds:
             case.is_known = False
         if self._awaits_base(case):
-            asked = [schedule for schedule in schedules if schedule is not reproducer or schedule.failed]
+            asked = [schedule for schedule in schedules if schedule is not reproducer]
             limit = min(most, ROUNDS_TO_CLEAR) if self.origin(case) == "starved" else most
             has_rounds = sum(schedule.begun for schedule in asked) < limit
             return max(asked, key=lambda schedule: schedule.promise) if has_rounds else None

@@ -123,7 +123,7 @@ class KnownFailures:
             here, root = Path.cwd(), self.known.root
             record.reproducer = Reproducer(
                 sign=failure.sign,
-                faults=sorted({"restart" if is_upgrade(name) else name for name in failure.faults}),
+                faults=list(_without_upgrade(failure).faults),
                 directory=here.relative_to(root).as_posix() if here.is_relative_to(root) else ".",
                 spec=self._in_working_tree(spec),
             )
@@ -151,7 +151,7 @@ class KnownFailures:
         sightings.runs[self.system] = runs
         for failure, spec, _, failed_runs, is_on_base in seen:
             self.open(failure, spec, is_on_base=is_on_base)
-            sightings.add(self.system, self._in_working_tree(spec), [failure], failed_runs)
+            sightings.add(self.system, self._in_working_tree(spec), [_without_upgrade(failure)], failed_runs)
         sightings.remember(
             {sighting.failure.id: sighting.directory for sighting in seen if sighting.directory}
         )
@@ -164,6 +164,12 @@ class KnownFailures:
                 record.first = on_base if record.first == record.last else record.first
                 record.last = on_base
             self.known.save(record)
+
+
+def _without_upgrade(failure: Identity) -> Identity:
+    """Return a failure as one version has it alone, whose nodes restart where they would have been upgraded."""
+    faults = {"restart" if is_upgrade(name) else name for name in failure.faults}
+    return replace(failure, faults=tuple(sorted(faults)))
 
 
 def restart_if_upgrade(fault: Fault) -> Fault:

@@ -28,12 +28,12 @@ P_LEANS = 0.11
 ROUNDS_MIN = 3
 ROUNDS_IF_AHEAD = 8
 """A schedule gets this many rounds if the change has failed more often than the base, however slightly."""
-ALWAYS_FAILS_ROUNDS = 6
+ALWAYS_FAILS_ROUNDS = 7
 """If the base fails this many rounds and passes none, the change cannot be much worse."""
 ROUNDS_PER_PASS = 4
 """Each round that the base passes adds this many to ``ALWAYS_FAILS_ROUNDS``.
 
-A base that fails half of its runs then seems to fail constantly in 3 % of the cases.
+A base that fails half of its runs then seems to fail constantly in 1 % of the cases.
 """
 USUAL_S = 30.0
 """A schedule that lasts longer than this must fail more often to be worth its time."""

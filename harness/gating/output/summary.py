@@ -132,7 +132,9 @@ def _points_to_review(decision: Decision) -> list[Point]:
     exercised = [section for section in decision.sections if section.question in (EXERCISED, TESTED)]
     others = [section for section in decision.sections if section.question not in (EXERCISED, TESTED)]
     sections = exercised + others
-    warnings = [point for section in sections for point in _warning_points(section)]
+    warnings = _without_repeated_failures(
+        [point for section in sections for point in _warning_points(section)]
+    )
     distinct: dict[tuple[str, str], Point] = {}
     for point in _weakness_points(sections) + warnings:
         distinct.setdefault((point.section.protocol, point.text), point)

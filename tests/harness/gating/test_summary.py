@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from benchmarks.detection.gate import amber_rows
 from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent, numbered_lines
@@ -54,6 +55,11 @@ CASES = {
     "slower": {SLOWER: Answer(summary="", findings=[SYNCS]), EXERCISED: skipped.after_failure()},
     "inconclusive": {CORRECT: Answer(summary="", findings=[RARE], limitations=[UNATTRIBUTED])},
 }
+
+
+def test_an_open_failure_that_two_questions_have_met_is_offered_once():
+    answer = Answer(summary="", findings=[replace(RARE, is_undecided=False)])
+    assert printed(decided({CORRECT: answer, DEPLOYABLE: answer})).count(f"accept {RARE.failure}") == 1
 
 
 def decided(answers, systems=("kv",)):

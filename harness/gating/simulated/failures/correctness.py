@@ -203,7 +203,9 @@ def _investigate_new_failure(
 ) -> Finding:
     """Minimize a new failure, look for the edit that causes it, write the run's report, and return the finding."""
     run, failure = case.run.directory, case.failure
-    say(f"Found a new failure: {describe_anomaly(failure.sign)}.")
+    entries = (entry for entry in hunter.runner.entries.values() if hunter.directory_of(entry) == run)
+    meaning = next((entry.meaning for entry in entries if entry.sign == failure.sign), "")
+    say(f"Found a new failure: {meaning or describe_anomaly(failure.sign)}.")
     inquiry.note("minimizing the failure and looking for its cause")
     minimized = _minimize(run, inquiry.jobs)
     if minimized is None:
