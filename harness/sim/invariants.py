@@ -229,7 +229,9 @@ def _place_of(error: Exception) -> tuple[CodeType, int]:
 def _rule_of(error: Exception) -> str:
     """Name a failed assertion by its function, or by its source if that is the invariant as a whole."""
     code, line = _place_of(error)
-    return linecache.getline(code.co_filename, line).strip() if code.co_name == "__call__" else code.co_name
+    if code.co_name == "__call__":
+        return linecache.getline(code.co_filename, line).strip()
+    return code.co_qualname.rpartition("<locals>.")[2]
 
 
 def _returned(invariant: object, result: object) -> _Violation | None:

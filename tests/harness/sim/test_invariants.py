@@ -123,7 +123,7 @@ def test_the_invariants_of_raft_end_when_a_term_that_was_sent_is_lost_with_its_d
 @pytest.mark.parametrize(
     ("broken", "key"),
     [
-        ("own", "Rules (_check_votes)"),
+        ("own", "Rules (Rules._check_votes)"),
         ("inline", 'Rules (assert broken != "inline")'),
         ("named", "QuorumKept"),
     ],
