@@ -50,7 +50,8 @@ def accept(store: Store, names: Sequence[str], because: str, minutes: float) -> 
             record.state, record.because, record.decided = "accepted", because, _now(spec)
         file = known.commit(record)
         say(f"needs: {record.needs_in_words} ({count(search.runs, 'run')})")
-        if further := [anomaly for anomaly in record.anomalies if anomaly != record.key]:
+        further = [anomaly for anomaly in record.anomalies if anomaly != record.key]
+        if further and not record.key.startswith("crash: "):
             say_lines([f"covers: {', '.join(further)}"])
         if not search.has_recurred:
             say("it did not recur, so it is taken to need all the faults of its run", "yellow")
