@@ -78,6 +78,7 @@ def test_each_version_is_built_once_outside_the_working_tree(project, tmp_path_f
         ("api/README.md", True),
         (".github/workflows/ci.yml", True),
         ("splitbrain-accepted.txt", True),
+        ("splitbrain-known/3cc8e1f.yaml", True),
         ("web/src/app.js", True),
         ("art/logo.svg", True),
         ("website/app.js", False),
