@@ -88,8 +88,8 @@ class Known:
             yield replace(failure, id=found, is_accepted=is_accepted)
             if record is None or not is_accepted:
                 return
-            covered |= {failure.key, *(record.anomalies or [failure.sign])}
-            uncovered = [anomaly for anomaly in anomalies if anomaly not in covered]
+            covered |= {_kind(one, whole) for one in (failure.key, *(record.anomalies or [failure.sign]))}
+            uncovered = [anomaly for anomaly in anomalies if _kind(anomaly, whole) not in covered]
             if not uncovered:
                 return
             failure = whole.further(uncovered)
@@ -126,6 +126,11 @@ class Known:
         del self.records[record.id]
         if directory := self._directories.pop(record.id, None):
             shutil.rmtree(directory)
+
+
+def _kind(anomaly: str, failure: Identity) -> str:
+    """Several checkers report the same anomalies of isolation, so it does not matter which one has."""
+    return anomaly.rpartition(":")[2] if failure.of_transactions else anomaly
 
 
 def _fits(record: Record, system: str, failure: Identity) -> bool:

@@ -88,6 +88,12 @@ def test_an_accepted_failure_hides_no_anomaly_that_it_is_not_known_to_have(anoma
     assert found == [(accepted().id, True), *((failure_id("db", key), False) for key in further)]
 
 
+@pytest.mark.parametrize(("sign", "is_covered"), [("rw-register:G-single", True), ("list-append:G1a", False)])
+def test_an_accepted_anomaly_of_isolation_is_the_same_in_every_workload(sign, is_covered):
+    known = [accepted("isolation", needs=[[]], anomalies=["list-append:G-single"])]
+    assert identified(known, Identity(sign, of_transactions=True))[-1][1] is is_covered
+
+
 def test_an_accepted_invariant_hides_no_later_one():
     run = Identity("invariants:invariant-violated", invariants=("invariant first", "invariant second"))
     first, second = (accepted(key, needs=[[]]) for key in run.invariants)
