@@ -95,7 +95,7 @@ class Search:
     def commits_left(self) -> int:
         """Return how many commits probably remain to choose from."""
         suspect = self.suspect()
-        if suspect not in self.history.parents:
+        if suspect is None or suspect not in self.history.parents:
             return len(self.history.parents)
         return sum(commit in self.history.parents for commit in self._range(suspect, PROBABLY))
 
