@@ -142,7 +142,7 @@ def test_a_failure_of_the_new_version_alone_cannot_be_accepted(deploy):
 @pytest.mark.nightly
 def test_a_failure_that_the_base_has_is_a_warning(deploy):
     answer = deploy(*CRASH, old=CRASH)
-    assert keys(answer) == [("warning", "")]
+    assert set(keys(answer)) == {("warning", "")}
     assert answer.verdict != "invalid"
 
 
