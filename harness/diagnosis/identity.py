@@ -54,7 +54,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
     cause: str = ""
     """the cause of that crash (checkers/runs/crash_causes.py), or the source of a check's failed assertion"""
     invariants: tuple[str, ...] = ()
-    """the rules that the nodes broke in their own state, the earliest first"""
+    """the rules that the nodes broke in their own state, the nearest to the defect first"""
     of_transactions: bool = False
     """whether it violates isolation, where one defect shows as different anomalies from run to run"""
     faults: tuple[str, ...] = ()
@@ -214,7 +214,7 @@ def _identity(found: _Found, faults_before: Callable[[Sequence[Anomaly]], Iterab
     sign, *also = dict.fromkeys(_signature(*pair) for pair in found)
     result, worst = found[0]
     facts = worst.facts
-    violations = sorted((pair for pair in found if _is_of_state(*pair)), key=lambda pair: _moment(pair[1]))
+    violations = sorted((pair for pair in found if _is_of_state(*pair)), key=lambda pair: _nearness(pair[1]))
     outages = [a for r, a in found if declared.anomaly_type(r, a.type).evidence is Evidence.OUTAGE]
     outages = outages if _is_of_service(result, worst) else []
     rules = tuple(dict.fromkeys(_rule(*pair) for pair in violations))
@@ -253,8 +253,9 @@ def _is_of_state(result: Result, anomaly: Anomaly) -> bool:
     return bool(anomaly.trace_indexes) and not anomaly.facts.leaders and not _is_of_service(result, anomaly)
 
 
-def _moment(anomaly: Anomaly) -> tuple[float, str]:
-    return max(anomaly.trace_indexes, default=math.inf), anomaly.type
+def _nearness(anomaly: Anomaly) -> tuple[bool, float, str]:
+    """Order violations by time. The protocol's own invariants come first, because they see the nodes' state."""
+    return not anomaly.facts.invariant, max(anomaly.trace_indexes, default=math.inf), anomaly.type
 
 
 def _rule(result: Result, anomaly: Anomaly) -> str:
