@@ -404,7 +404,9 @@ def _crash(alike: Sequence[Crash], cause: str) -> Anomaly:
         what = f"{first.node} {'stopped by itself' if is_exit else 'crashed'}"
     sequel = " and never came back" if first.has_stayed_down else ""
     again = f" (the first of {len(alike)} times)" if len(alike) > 1 else ""
-    reason = first.why if crash_causes.is_exit(cause) or "cause" in first.events[-1].data else cause
+    # A cause leaves out the data in a message, which helps whoever reads about this one crash.
+    has_own_words = crash_causes.is_exit(cause) or (crash_causes.GAP in cause and not first.signal)
+    reason = first.why if has_own_words or "cause" in first.events[-1].data else cause
     text = f"{what} at {seconds(first.time)}{again or sequel}: {reason}"
     known = {"signal": first.signal, "line": first.line, "assumption": _assumption(first)}
     data = {"node": first.node, "cause": cause, "exit": first.why, "count": len(alike)}

@@ -12,7 +12,7 @@ from harness.campaigns.failures.distinct_failures import distinct
 from harness.campaigns.failures.reruns import Rerun, is_rerun, rerun_cell, reruns_for
 from harness.campaigns.failures.shrink_failures import Minimized
 from harness.campaigns.results.hunt_coverage import SHORT
-from harness.campaigns.results.recurrence import ORDER, Recurrence, Status
+from harness.campaigns.results.recurrence import Recurrence, Status, urgency
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.executing.entries.journal_entry import Entry
@@ -119,7 +119,7 @@ class CampaignFailures:
         for found, status in statuses.items():
             if status.is_only_in_reruns and status.state != "returned" and found in examples:
                 status.counts = examples[found].cell in covered_cells
-        return sorted(statuses.values(), key=lambda status: ORDER.index(status.state))
+        return sorted(statuses.values(), key=urgency)
 
     def _status_of_seen(self, failure: Identity, example: Entry | None, earlier: Record | None) -> Recurrence:
         sighted = self.sightings.by_id[failure.id]

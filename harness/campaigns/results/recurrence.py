@@ -7,6 +7,7 @@ from typing import Literal, get_args
 
 import msgspec
 
+from harness.diagnosis.severity import is_late
 from splitbrain_io.english import count
 
 Status = Literal["new", "returned", "again", "accepted", "untried", "gone"]
@@ -14,7 +15,6 @@ Status = Literal["new", "returned", "again", "accepted", "untried", "gone"]
 reproducer could not tell (``untried``) or has passed (``gone``).
 """
 ORDER: tuple[Status, ...] = get_args(Status)
-"""Failures are listed in this order."""
 WORDS: dict[Status, str] = {
     "new": "new failure",
     "returned": "regression",
@@ -69,6 +69,11 @@ class Recurrence(msgspec.Struct, kw_only=True):
         if not self.counts:
             line += "; not counted, because this campaign does not require that configuration to pass"
         return line
+
+
+def urgency(status: Recurrence) -> tuple[int, bool, int, str]:
+    """Order failures by their state. Wrong results come before outages, and then frequent ones before rare ones."""
+    return ORDER.index(status.state), is_late(status.sign), -status.runs, status.id
 
 
 def accepted_line(statuses: Iterable[Recurrence]) -> str:

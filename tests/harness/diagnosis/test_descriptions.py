@@ -14,13 +14,12 @@ from checkers.history import Op
 from checkers.record import Record
 from checkers.requests import resolve
 from checkers.result import Anomaly, Result
-from harness.campaigns.results.hunt_coverage import Tried
+from harness.campaigns.results.recurrence import Recurrence, urgency
 from harness.checking.verdicts import checker_lines
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import run_headline
 from harness.diagnosis.findings import findings
 from harness.diagnosis.roles import LOOKS
-from harness.hunting.display import lines as hunt_summary
 from harness.report.tested import tested as describe_system
 from harness.storage import run_reader
 from harness.storage.redaction import Redactor
@@ -28,7 +27,6 @@ from nemeses import registry as families
 from nemeses.links import idle
 from nemeses.phrases import Phrase
 from nemeses.port import LinkCount
-from tests.harness.campaigns.entries import entry
 from tests.harness.diagnosis.runs import CUT, MS, NODES, Run, S, invalid, odd
 from tests.text import mentions
 
@@ -86,14 +84,17 @@ def test_a_valid_run_of_a_third_party_system_states_its_longest_failover(tmp_pat
     assert mentions(as_third_party(tmp_path)[-1], "longest failover", "39 s")
 
 
-def test_a_hunt_lists_lost_data_before_more_frequent_outages():
-    signs = ["takeover:standstill", "takeover:standstill", "set-full:lost"]
-    entries = [entry(number, verdict="invalid", sign=sign) for number, sign in enumerate(signs)]
-    lines = hunt_summary(entries, Tried(workloads={}, shapes={}, leader_changes=0, unreached=[]))
-    assert [line.split()[-1] for line in lines if " invalid: " in line] == [
-        "set-full:lost",
-        "takeover:standstill",
+def test_a_hunt_lists_new_failures_first_and_lost_data_before_more_frequent_outages():
+    listed = [
+        Recurrence(state=state, sign=sign, runs=runs, system="raft", workload="set")
+        for state, sign, runs in (
+            ("new", "set-full:lost", 1),
+            ("new", "takeover:standstill", 2),
+            ("returned", "set-full:stale", 3),
+            ("accepted", "set-full:lost", 4),
+        )
     ]
+    assert sorted([*listed[1:], listed[0]], key=urgency) == listed
 
 
 def test_a_refused_compare_and_set_is_not_told_as_a_success():
