@@ -22,8 +22,8 @@ from harness.storage.run_ids import run_id
 from harness.storage.shrunk import FOLDER
 from splitbrain_io.console import detail, say, say_error
 
-ROOM = Room(lines=8, words=95)
-"""Each kind of failure gets this much room, so that a campaign with one failure prints 15 lines and 150 words."""
+ROOM = Room(lines=9, words=105)
+"""Each kind of failure gets this much room, so that a campaign with one failure prints 16 lines and 165 words."""
 
 
 def say_failure(failure: Minimized) -> None:

@@ -168,7 +168,7 @@ def title_of(key: str, sign: str = "", results: Iterable[Result] = ()) -> str:
         return key[0].upper() + key[1:]
     sign = sign if key == "isolation" else key.partition(" ")[0]
     anomaly = declared.of_signature(sign, results)
-    words = ": ".join(filter(None, (anomaly.title, anomaly.meaning)))
+    words = anomaly.title or anomaly.meaning
     return words[:1].upper() + words[1:] or sign
 
 

@@ -63,5 +63,5 @@ def test_the_failure_is_short(call: Call) -> None:
     call("init", "--example")
     called = call("run", "splitbrain/campaign.yaml")
     assert called.code == 1
-    assert screen_lines(called.out) <= 15, called.out
-    assert len(without_progress(called.out).split()) <= 150, called.out
+    assert screen_lines(called.out) <= 16, called.out
+    assert len(without_progress(called.out).split()) <= 165, called.out

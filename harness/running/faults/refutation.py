@@ -58,5 +58,5 @@ def served_at(ops: Sequence[Op]) -> set[str]:
         if op.type == "invoke":
             invoked.add(op.process)
         elif op.type == "ok" and op.process != NEMESIS and op.process in invoked and op.node:
-            nodes.add(op.node)
+            nodes.update(op.responders or [op.node])
     return nodes

@@ -118,7 +118,7 @@ def test_a_failure_that_only_its_rerun_shows_has_a_proof(call: Call, monkeypatch
 def test_a_failed_hunt_names_one_run(call: Call) -> None:
     called = call(*HUNT.split(), "--bug", "short-read-quorum", "--short-runs", "50", "--first")
     assert called.code == 1, called
-    assert screen_lines(called.out) <= 15
+    assert screen_lines(called.out) <= 16
     assert set(re.findall(r"(?<!failure )\b[0-9a-f]{7}\b", called.out)) == {suggested(called.out)[-1]}
     assert_golden("hunt-failed", called.out, NUMBERS | FOUND)
 

@@ -133,6 +133,9 @@ def test_only_a_request_that_was_sent_during_the_fault_counts():
     rejected = [op(1, "invoke", "n1"), op(1, "fail", "n1")]
     retried_elsewhere = [op(2, "invoke", "n2"), op(2, "ok", "n3")]
     assert served_at([*in_flight, *rejected, *retried_elsewhere]) == {"n3"}
+    by_quorum = op(3, "ok", "n2")
+    by_quorum.responders = ["n0", "n1"]
+    assert served_at([op(3, "invoke", "n2"), by_quorum]) == {"n0", "n1"}
 
 
 def test_a_node_that_has_run_in_between_refutes_nothing():
