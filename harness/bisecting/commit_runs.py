@@ -14,7 +14,7 @@ from harness.gating.versions.commit_builds import at_version
 from harness.planning import versions
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.storage.bisection import Counts
 
 SIMULATED_RATE_MAX = 0.05
@@ -40,7 +40,9 @@ class CommitRuns:
     def build(self, commit: str) -> None:
         """Raises UsageError if the commit does not build, or cannot show the failure."""
         spec = at_version(self._spec, commit, lambda _: None)
-        if described(spec) is not None:  # With its own invariants, the commit that added one would be blamed.
+        if under_test(
+            spec
+        ).can_simulate:  # With its own invariants, the commit that added one would be blamed.
             spec = replace(spec, checks_from=str(versions.root_of(versions.source_of(spec))))
             if (key := self._trials.record.key) in _invariants(self._spec) - _invariants(spec):
                 raise UsageError(f"the {key} does not fit this commit's code")
@@ -65,8 +67,8 @@ class CommitRuns:
 
 def _invariants(spec: RunSpec) -> set[str]:
     """Return the keys of the failures that a protocol's invariants can report."""
-    system = described(spec)
-    invariants = () if system is None else (*system.invariants, *system.step_invariants)
+    system = under_test(spec)
+    invariants = (*system.invariants, *system.step_invariants)
     return {
         f"invariant {getattr(invariant, '__name__', type(invariant).__name__)}" for invariant in invariants
     }

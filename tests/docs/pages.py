@@ -33,6 +33,7 @@ PLAIN = re.compile(r"splitbrain [\w ,.:=/-]+")
 """a command of ours that needs no shell"""
 BUSY_MACHINE = r"(?m)^warning\b.*(overloaded| s late|CPU).*\n"
 REAL_RUNS = {
+    r"(?m)^(new|open) failure [^;\n]*": r"\1 failure",
     r"(?m)^(run \w+ \(.*?\)).*:$": r"\1",
     r"(?m)(^ +\d+\. .*\n)+": "EVENTS\n",
     r"(?m)^(Effect|Details|Cause|Faults|Log|Also): .*\n": "",

@@ -179,6 +179,7 @@ def test_a_stored_run_gets_the_image_that_is_built_in_another_clone(monkeypatch)
     assert fields["options"] == {"image": Path("tag").read_text().strip()}
 
 
+@pytest.mark.nightly
 def test_a_failure_names_its_commit_and_repeats_on_other_commits_and_in_a_fresh_clone(call, monkeypatch):
     files = {"src/api.py": SERVER, "ci/client.py": CLIENT, "splitbrain.toml": SETTINGS}
     good = commit({**files, ".gitignore": "answer.py\n__pycache__\n", "src/answer.txt": 'ANSWER = b"right"'})

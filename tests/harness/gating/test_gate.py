@@ -124,6 +124,7 @@ def test_too_few_runs_are_inconclusive_and_unexecuted_lines_are_listed(project, 
     assert mentions(warning["text"], "unused")
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
 def test_a_node_that_hangs_fails(project, monkeypatch):
     monkeypatch.setattr(alarms, "LOOK_S", 0.01)

@@ -197,6 +197,7 @@ STUCK = """
     ],
     ids=["restarted", "stuck", "recovers", "exits"],
 )
+@pytest.mark.nightly_except("restarted", "recovers", "exits")
 def test_a_restart_after_a_disk_error_is_listed_or_left_out(
     tmp_path, on_error, stays_stuck, is_promised, verdict, listed
 ):
