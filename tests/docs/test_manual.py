@@ -12,7 +12,8 @@ ROOT = pages.DOCS.parent
 MANUAL = [ROOT / "README.md", *sorted(pages.DOCS.glob("*.md"))]
 
 COMMIT = re.compile(
-    r"(?<!run )(?<!replay )(?<!shrink )(?<!failure )(?<!reproduced: )(?<![\w/.-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}\b"
+    r"(?<!run )(?<!replay )(?<!shrink )(?<!failure )(?<!reproduced: )"
+    r"(?<![\w/.-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}\b"
 )
 HARDWARE = re.compile(r"load average|EPYC|x86-64 cores")
 
