@@ -91,20 +91,22 @@ class CampaignFailures:
                 [one for one in self._entries if is_rerun(one.number) and one.cell == rerun_cell(index)],
             )
 
-    def _successors(self) -> dict[str, Record]:
-        """Map the id of a failure to the record of an earlier release whose reproducer has shown it."""
-        return {
-            failure.id: rerun.record
+    def _successors(self) -> list[tuple[str, Record]]:
+        """Pair the id of a failure with each record of an earlier release whose reproducer has shown it."""
+        return [
+            (failure.id, rerun.record)
             for rerun, attempts in self._attempts()
             if self.known.is_earlier(rerun.record) and rerun.record.id not in self.sightings.by_id
             for attempt in attempts
             for failure in attempt.failures
             if set(attempt.wanted) & set(failure.signs)
-        }
+        ]
 
     def recurrences(self, is_covered: Callable[[RunSpec], bool]) -> list[Recurrence]:
         """Return the status of each failure that was seen or retried, the most urgent first."""
-        examples, earlier = self._examples(), self._successors()
+        examples, successors = self._examples(), self._successors()
+        earlier = dict(successors)
+        succeeded = {record.id for _, record in successors}
         statuses = {
             found: self._status_of_seen(sighted.failure, examples.get(found), earlier.get(found))
             for found, sighted in self.sightings.by_id.items()
@@ -114,7 +116,7 @@ class CampaignFailures:
             record = rerun.record
             is_required = record.state == "fixed" or is_covered(rerun.spec)
             covered_cells |= {attempt.cell for attempt in attempts if is_required}
-            if record.id not in statuses and record not in earlier.values():
+            if record.id not in statuses and record.id not in succeeded:
                 statuses[record.id] = _status_of_retried(rerun, attempts, self._began, counts=is_required)
         for found, status in statuses.items():
             if status.is_only_in_reruns and status.state != "returned" and found in examples:
@@ -155,7 +157,7 @@ class CampaignFailures:
         successors = self._successors()
         # Other commands may have changed the records meanwhile.
         self.known = self.sightings.known = Known.load(self.known.store)
-        for found, record in successors.items():
+        for found, record in successors:
             self.sightings.by_id[found].first = record.first
             if record.id in self.known.records:
                 self.known.drop(record)

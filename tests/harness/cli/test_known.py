@@ -122,6 +122,7 @@ def test_a_record_of_an_earlier_release_learns_its_invariant_from_its_reproducer
     known = {"format": 1, "sign": "invariants:invariant-violated", "found": "20261122T174500Z"}
     (earlier / "known.json").write_bytes(msgspec.json.encode(known))
     (run / "run.yaml").copy_into(earlier)
+    earlier.copy(earlier.with_suffix(".2"))
 
     assert (campaign("first").code, states()) == (1, ["again"])
     assert [(name, one["first_seen"]["at"]) for name, one in listed(call).items()] == [
