@@ -77,9 +77,9 @@ def live_through_a_week(call, hunt, slip, old_bug, new_bug):
     run_git("revert", "--no-edit", fix)
     shutil.rmtree("store")  # as on another machine
     returned = succeeds("hunt", *hunt, "--first", code=1)
-    first_run = json.loads(
-        (returned.directory / "runs.jsonl").read_text().splitlines()[1]
-    )  # after the header
+    # On real clusters, a run that began beside the first may end before it.
+    _header, *runs = map(json.loads, (returned.directory / "runs.jsonl").read_text().splitlines())
+    [first_run] = [run for run in runs if run["folder"].startswith("known/01-")]
     assert new["id"] in [failure["id"] for failure in first_run["identities"]]
     assert [failure["returned"] for failure in failures(call, "fixed")] == [True]
 
