@@ -12,6 +12,7 @@ A run is *doubtful* if other clusters may have caused its failure by starving it
 from __future__ import annotations
 
 import shutil
+import time
 from collections import deque
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack
@@ -33,7 +34,7 @@ from harness.campaigns.failures.reruns import FIRST_RERUN_NUMBER, covers, is_rer
 from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
-from harness.campaigns.results import campaign_limitations, journal_lock
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.journal import (
     JOURNAL_FILE,
     TREND_FILE,
@@ -61,13 +62,15 @@ from harness.executing.worker_pool import WorkerPool
 from harness.failures.known import Known
 from harness.failures.stored_records import KNOWN_DIRECTORY
 from harness.planning.spec import RunSpec
-from harness.storage import logs, node_data
+from harness.storage import locks, logs, node_data
 from harness.storage.store import CAMPAIGN_FILE, Store, run_argument, slug, utc_now, write_atomic
 
 BASELINE = "baseline"
 """Baseline runs have this group, and are stored in a directory of this name."""
 RUNS_PER_SAVE_STEP = 50
 """``campaign.json`` is rewritten after every run, after every second run once this many have ended, and so on."""
+SAVE_S = 2.0
+"""Short runs count like one run in that, once this many seconds have passed."""
 
 
 class Progress(Protocol):
@@ -132,6 +135,7 @@ class CampaignRunner:
 
         self.state: State
         """This is what was last written to ``campaign.json``."""
+        self._saved_at = time.monotonic()
         self.entries: dict[int, Entry] = {}
         """The finished runs are kept here by their numbers."""
         self.baseline_runs = _plan_baselines(planned) if campaign.baseline else []
@@ -168,7 +172,15 @@ class CampaignRunner:
         self._lock(self.folder)
         self._tested_code = CodeRecord(self.folder)
         self.started = utc_now()
-        append_line(self.folder / JOURNAL_FILE, Header(self.campaign.name, self.digest, self.started))
+        header = Header(
+            self.campaign.name,
+            self.digest,
+            self.started,
+            project=self.failures.project,
+            planned=len(self.planned),
+            seconds=self._work.time_limit_s(),
+        )
+        append_line(self.folder / JOURNAL_FILE, header)
 
     def _reopen_unfinished(self) -> None:
         for directory in self.store.campaigns(self.campaign.name):
@@ -184,7 +196,7 @@ class CampaignRunner:
                 return
 
     def _lock(self, directory: Path) -> None:
-        if (lock := journal_lock.lock(directory)) is None:
+        if (lock := locks.take(directory / JOURNAL_FILE)) is None:
             raise UsageError(
                 f"--resume: the campaign in {directory} is still running; wait for it, or stop it"
             )
@@ -432,6 +444,8 @@ class CampaignRunner:
             if isinstance(result, JobError):
                 raise HarnessError(f"{job.name}: {result.message}")
             self._work.batch_ended(job, result)
+            if time.monotonic() - self._saved_at > SAVE_S * self._save_interval:
+                self._write_results("running")
         elif isinstance(result, JobError):
             self._record(job, _store_error(job, result))
         elif self._work.run_ended(job, result):
@@ -463,12 +477,15 @@ class CampaignRunner:
             queue.release()
             queue.add_result(entry)
         append_line(self.folder / JOURNAL_FILE, entry)
-        save_interval = 1 + len(self.entries) // RUNS_PER_SAVE_STEP
-        if len(self.entries) % save_interval == 0:
+        if len(self.entries) % self._save_interval == 0:
             self._write_results("running")
         self.progress.finished(entry, self._remaining())
 
     # Summing up
+
+    @property
+    def _save_interval(self) -> int:
+        return 1 + len(self.entries) // RUNS_PER_SAVE_STEP
 
     def _remaining(self) -> int:
         return sum(len(queue.waiting) + queue.in_progress for queue in self._queues)
@@ -541,6 +558,7 @@ class CampaignRunner:
             interrupted=interrupted,
         )
         write_atomic(self.folder / CAMPAIGN_FILE, msgspec.json.encode(self.state))
+        self._saved_at = time.monotonic()
         if is_finished:
             append_line(trend_file, totals)
         if is_finished or (interrupted and self._is_resumable):

@@ -10,7 +10,6 @@ from typing import Annotated
 
 import typer
 
-from harness.bisecting import wording
 from harness.bisecting.commit_runs import CommitRuns, expected_rate
 from harness.bisecting.git_history import read_history, read_subjects
 from harness.bisecting.search import Search
@@ -18,6 +17,7 @@ from harness.campaigns.output.time_left import left_text
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import VERDICT_CODES, UsageError
 from harness.executing.executor import Executor
+from harness.failures import bisection_wording as wording
 from harness.failures.known import Known
 from harness.failures.record import Record
 from harness.failures.repeating import Trials, reproducing

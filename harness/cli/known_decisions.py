@@ -162,5 +162,5 @@ def _trials(
 
 
 def _now(spec: RunSpec) -> Seen:
-    project = project_commit.recorded(project_commit.entry(spec, has_user_files=True))
+    project = project_commit.tested_by(spec)
     return Seen(utc_now(), project.commit if project else "")

@@ -17,6 +17,7 @@ State = Literal["open", "accepted", "fixed"]
 
 ID_DIGITS = 7
 EXAMPLES_MAX = 12
+TREND_MAX = 100
 INCLUDE_A_KILL = frozenset({"power-loss", CRASH_POINT, "second-failure"})
 """A run with one of these faults has had a kill too."""
 MISSED = 0.05
@@ -33,6 +34,17 @@ class Seen(msgspec.Struct, frozen=True, omit_defaults=True):
     """the directory of the run, relative to the store"""
     has_changes: bool = False
     """whether the working tree differed from the commit, which therefore may not have the failure"""
+
+
+class Sample(Seen, frozen=True, omit_defaults=True):
+    """What one hunt, campaign, gate or single run has shown of a failure: it was in ``failed`` of its ``runs``."""
+
+    source: str = ""
+    """that command's directory, relative to the store"""
+    failed: int = 0
+    runs: int = 0
+    is_seen: bool = False
+    """also true if only a repetition has shown it, which is not counted"""
 
 
 class Example(msgspec.Struct, frozen=True):
@@ -79,6 +91,8 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
     """when it was accepted, or verified as fixed"""
     failed_runs: int = 0
     runs: int = 0
+    trend: list[Sample] = []
+    """the latest samples, oldest first. They are here because CI keeps only the records from night to night"""
     gone: str = ""
     """since when its reproducer has passed"""
     reproducer: Reproducer | None = None
@@ -120,6 +134,17 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
         if self.needs is None:
             return "unknown"
         return " or ".join(listing(types) or "no fault" for types in self.needs)
+
+    def add_sample(self, sample: Sample) -> None:
+        """Extend the trend. A gate hunts several times, but is one sample."""
+        if self.trend and sample.source and self.trend[-1].source == sample.source:
+            earlier = self.trend.pop()
+            sample = msgspec.structs.replace(
+                earlier if earlier.is_seen else sample,
+                failed=earlier.failed + sample.failed,
+                runs=earlier.runs + sample.runs,
+            )
+        self.trend = [*self.trend, sample][-TREND_MAX:]
 
     def can_follow(self, faults: Collection[str]) -> bool:
         """Return whether a run with these types of faults had what the failure needs, as far as that is known."""

@@ -9,20 +9,22 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.failures.known import Known, shown_in
-from harness.failures.record import Example, Record, Reproducer, Seen, with_fewest_faults
+from harness.failures.record import Example, Record, Reproducer, Sample, Seen, with_fewest_faults
 from harness.failures.repeating import attempt, simulated_trial
 from harness.failures.systems import system_of
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec, recorded_failures
 from harness.shrinking.search import as_played, shrunk_directory
 from harness.storage import project_commit
+from harness.storage.project_commit import ProjectCommit
 from harness.storage.shrunk import read_shrunk
 from harness.storage.store import utc_now
+from splitbrain_io.stored_files import STAMP
 
 RATE_RUNS, RATE_S = 30, 1.0
 """The rate of a simulated reproducer is measured in this many runs, or for this much CPU time."""
@@ -61,20 +63,36 @@ class Sightings:
             sighted.is_beside_accepted &= failure.is_beside_accepted
             sighted.examples = with_fewest_faults([*sighted.examples, Example(spec, list(failure.faults))])
 
-    def remember(self, directories: Mapping[str, Path]) -> None:
-        """Save what was seen. ``directories`` has the run that shows each failure best, if one has files."""
+    def remember(self, directories: Mapping[str, Path], source: Path, project: ProjectCommit | None) -> None:
+        """Save what the command in the directory ``source`` has seen at the ``project``'s commit.
+
+        ``directories`` has the run that shows each failure best, if one has files.
+        """
         known = self.known
+        tested = _seen_at(project)
         changed = {record.id for record in known.records.values() if self.runs[record.system]}
         for sighted in self.by_id.values():
             failure = sighted.failure
             new = Record(id=failure.id, title=failure.title, system=sighted.system, key=failure.key)
-            _add_sighting(
-                known, known.records.setdefault(failure.id, new), sighted, directories.get(failure.id)
-            )
+            record = known.records.setdefault(failure.id, new)
+            record.last = tested
+            _add_sighting(known, record, sighted, directories.get(failure.id))
         for record in [known.records[one] for one in {*changed, *self.by_id}]:
             record.runs += self.runs[record.system]
+            record.add_sample(self._sample(record, tested, _command_of(known, source)))
             if record.id in self.by_id or not known.is_earlier(record):
                 known.save(record)
+
+    def _sample(self, record: Record, tested: Seen, source: str) -> Sample:
+        sighted = self.by_id.get(record.id)
+        seen = record.last if sighted and record.last else tested
+        return Sample(
+            **asdict(seen),
+            source=source,
+            failed=sighted.runs if sighted else 0,
+            runs=self.runs[record.system],
+            is_seen=sighted is not None,
+        )
 
 
 def _add_sighting(known: Known, record: Record, sighted: Sighted, directory: Path | None) -> None:
@@ -83,7 +101,6 @@ def _add_sighting(known: Known, record: Record, sighted: Sighted, directory: Pat
         record.is_beside_accepted = sighted.is_beside_accepted and (
             record.is_beside_accepted or not record.first
         )
-    record.last = Seen(utc_now())
     record.failed_runs += sighted.runs
     if record.needs is None:
         record.examples = with_fewest_faults([*record.examples, *sighted.examples])
@@ -111,10 +128,22 @@ def _measure_rate(known: Known, record: Record, reproducer: Reproducer) -> None:
 
 
 def _seen_in(known: Known, directory: Path) -> Seen:
-    project = project_commit.recorded(load_spec(directory)[1])
-    store, place = (known.store.root if known.store else Path()).resolve(), directory.resolve()
-    run = place.relative_to(store).as_posix() if place.is_relative_to(store) else ""
+    return _seen_at(project_commit.recorded(load_spec(directory)[1]), _in_store(known, directory))
+
+
+def _seen_at(project: ProjectCommit | None, run: str = "") -> Seen:
     return Seen(utc_now(), project.commit if project else "", run, bool(project and project.has_changes))
+
+
+def _in_store(known: Known, directory: Path) -> str:
+    store, place = (known.store.root if known.store else Path()).resolve(), directory.resolve()
+    return place.relative_to(store).as_posix() if place.is_relative_to(store) else ""
+
+
+def _command_of(known: Known, directory: Path) -> str:
+    """Return the directory that the store has made for a command, given that or one in it."""
+    parts = _in_store(known, directory).split("/")
+    return next(("/".join(parts[:depth]) for depth, part in enumerate(parts, 1) if STAMP.fullmatch(part)), "")
 
 
 def reproducer_in(known: Known, record: Record, failure: Identity, run: Path) -> Reproducer:
@@ -139,11 +168,12 @@ def reproducer_in(known: Known, record: Record, failure: Identity, run: Path) ->
 
 def remember_run(known: Known, directory: Path, *, is_repetition: bool = False) -> list[Identity]:
     """Add the failures of a single stored run to the records, and return them. Raises UsageError."""
-    spec, _ = load_spec(directory)
+    spec, made_by = load_spec(directory)
     system, sightings = system_of(spec), Sightings(known)
     failures = known.identified(system, recorded_failures(directory))
     if failures:
         sightings.add(system, spec, failures, runs=int(not is_repetition))
         sightings.runs[system] += not is_repetition
-        sightings.remember({failure.id: directory for failure in failures})
+        directories = {failure.id: directory for failure in failures}
+        sightings.remember(directories, directory, project_commit.recorded(made_by))
     return failures

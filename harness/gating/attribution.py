@@ -402,7 +402,7 @@ class Attribution:
             run = case.shown.get(CHANGE, case.run)
             directory = run.directory if run.has_files else None
             seen.append(Sighting(case.failure, run.spec, directory, case.runs, is_on_base))
-        self.known.remember(seen, self.runs)
+        self.known.remember(seen, self.runs, self._directory)
 
 
 def _explains(shown: Identity, failure: Identity) -> bool:

@@ -22,6 +22,7 @@ from harness.planning import versions
 from harness.planning.run_options import BREAKPOINTS
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
+from harness.storage import project_commit
 from harness.storage.store import Store
 from nemeses.fault import Fault
 
@@ -144,17 +145,16 @@ class KnownFailures:
             options={name: value for name, value in spec.options.items() if name != BREAKPOINTS.name},
         )
 
-    def remember(self, seen: Iterable[Sighting], runs: int) -> None:
-        """Add what so many ``runs`` have shown to the store."""
+    def remember(self, seen: Iterable[Sighting], runs: int, gate: Path) -> None:
+        """Add what so many ``runs`` of the gate in this directory have shown to the store."""
         seen = list(seen)
         sightings = Sightings(self.known)
         sightings.runs[self.system] = runs
         for failure, spec, _, failed_runs, is_on_base in seen:
             self.open(failure, spec, is_on_base=is_on_base)
             sightings.add(self.system, self._in_working_tree(spec), [_without_upgrade(failure)], failed_runs)
-        sightings.remember(
-            {sighting.failure.id: sighting.directory for sighting in seen if sighting.directory}
-        )
+        directories = {sighting.failure.id: sighting.directory for sighting in seen if sighting.directory}
+        sightings.remember(directories, gate, project_commit.tested_by(self.setup))
         for sighting in seen:
             record = self.known.records[sighting.failure.id]
             if record.state == "open" and record.reproducer:

@@ -49,6 +49,11 @@ def entry(spec: RunSpec, *, has_user_files: bool) -> dict[str, Any]:
     return {} if found is None else {KEY: msgspec.to_builtins(found)}
 
 
+def tested_by(spec: RunSpec) -> ProjectCommit | None:
+    """Return the commit of the project in which a command tests this system now."""
+    return recorded(entry(spec, has_user_files=True))
+
+
 def recorded(made_by: Mapping[str, Any]) -> ProjectCommit | None:
     try:
         return msgspec.convert(made_by.get(KEY), ProjectCommit | None)

@@ -24,6 +24,7 @@ from harness.failures.systems import config_of, system_of
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
 from harness.shrinking.other_failures import other_failures
+from harness.storage import project_commit
 from harness.storage.store import utc_now
 
 
@@ -42,6 +43,7 @@ class CampaignFailures:
         self._systems: dict[bytes, str] = {}
         setups = [(self._system_of_setup(spec), spec) for spec in _one_of_each_setup(specs)]
         self._hunted = setups[0][0] if is_hunt else ""
+        self.project = project_commit.tested_by(setups[0][1]) if setups else None
         self.reruns = reruns_for(known, setups) if retries else []
         self._entries: list[Entry] = []
         """These runs were expected to pass, or retried a known failure."""
@@ -173,7 +175,7 @@ class CampaignFailures:
                     identified = self.known.identified(system, [failure])
                     self.sightings.add(system, spec, identified, runs=0)
                     directories = {one.id: directory for one in identified} | directories
-        self.sightings.remember(directories)
+        self.sightings.remember(directories, campaign, self.project)
 
     def _add_attempts(self, rerun: Rerun, attempts: list[Entry]) -> None:
         """Note whether a reproducer still fails. Passes lower its rate only if the failure is still there."""

@@ -14,6 +14,7 @@ import msgspec
 
 from harness.campaigns.results.earlier_campaigns import upgrade_entry
 from harness.executing.entries.journal_entry import Entry, Figures
+from harness.storage.project_commit import ProjectCommit
 from harness.storage.store import write_atomic
 
 JOURNAL_FILE = "runs.jsonl"
@@ -27,6 +28,11 @@ class Header(msgspec.Struct):
     digest: str
     started: str
     format: Literal[1] = 1
+    project: ProjectCommit | None = None
+    planned: int = 0
+    """A campaign plans this many runs."""
+    seconds: int = 0
+    """A hunt has this time limit."""
 
 
 def append_line(path: Path, record: Header | Entry | Figures) -> None:

@@ -64,6 +64,10 @@ class WorkSource:
         """Return whether to stop the runs on real clusters that are under way."""
         return False
 
+    def time_limit_s(self) -> int:
+        """Return the seconds for which it supplies work; 0 if there is no limit."""
+        return 0
+
     def within_s(self) -> float:
         """Return the seconds after which runs on real clusters are cut off."""
         return math.inf

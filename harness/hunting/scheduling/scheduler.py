@@ -253,6 +253,9 @@ class Scheduler(WorkSource, ABC):
         """Return the seconds until the hunt's time limit."""
         return self._until - time.monotonic()
 
+    def time_limit_s(self) -> int:
+        return round(self._bounds.seconds) if math.isfinite(self._bounds.seconds) else 0
+
     def is_over(self) -> bool:
         return self.is_stopped or (self._bounds.first and self.has_failed)
 

@@ -3,9 +3,9 @@
 import pytest
 
 from benchmarks.detection.bisection import SITUATIONS, linear, measure, searched
-from harness.bisecting import wording
 from harness.bisecting.history import History
 from harness.bisecting.search import Search
+from harness.failures import bisection_wording as wording
 from harness.storage.bisection import Counts
 from tests.sample_size import sized
 

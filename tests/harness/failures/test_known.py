@@ -113,7 +113,7 @@ def sighted(known, *failures):
     sightings = Sightings(known)
     for failure in failures:
         sightings.add("db", RunSpec(), known.identified("db", [failure]))
-    sightings.remember({})
+    sightings.remember({}, Path(), None)
 
 
 @pytest.mark.parametrize(("faults", "anomalies"), [((), [HARMLESS, LOST]), (("power-loss",), [HARMLESS])])
