@@ -42,7 +42,7 @@ class RunQueue:
 
     def add_result(self, entry: Entry) -> None:
         """Note the result of one of its runs, which may make the remaining ones unnecessary."""
-        if not self.expects_failure:
+        if not self.expects_failure or entry.is_accepted:  # An accepted failure may have the same anomaly.
             return
         self._results.append(entry)
         if all(cell.caught for cell in expected_failure_results(self._results)):

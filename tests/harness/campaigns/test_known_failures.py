@@ -219,3 +219,19 @@ def test_drawn_settings_may_differ_unless_they_are_stated(
     judged(monkeypatch, lambda _: "invalid")
     run(call, CAMPAIGN.replace("workload", "options: {config: {heartbeat_ms: 7}}, workload"), "--seed", "1")
     assert bool(retried(RunSpec(options={"config": stated}))) == is_tried
+
+
+def commit(state: str, key: str = SIGN, **fields: Any) -> None:
+    reproducer = Reproducer(sign=SIGN, spec=RunSpec(seed=100), failed=9, runs=9)
+    record = Record(id=failure_id("raft", key), title="", system="raft", key=key, reproducer=reproducer)
+    Known(root=Path.cwd()).commit(msgspec.structs.replace(record, state=state, **fields))
+
+
+def test_an_accepted_failure_does_not_end_the_attempts_at_a_fixed_one(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    commit("fixed", "invariant other")
+    commit("accepted", needs=[[]], because="old")
+    made = judged(monkeypatch, lambda _: "invalid")
+    assert run(call)[0] == 0
+    assert [spec.seed for spec in made] == [100, 101, 102, 1, 2, 3]
