@@ -142,6 +142,10 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
         """Return whether it is the failure with this key, or has that one among its further anomalies."""
         return key == self.key or (not self.crash and key in self.anomalies)
 
+    def faults_before(self, key: str) -> tuple[str, ...]:
+        """Return the types of the faults that had begun when the failure that it ``includes`` showed."""
+        return self.other_faults.get(key, self.faults)
+
     def may_mask(self, key: str) -> bool:
         """Return whether its run cannot tell that the failure with this key is absent."""
         return self.includes(key) or (self.has_ended_rules and key.startswith(INVARIANT))
@@ -149,7 +153,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
     def further(self, anomalies: Sequence[str]) -> Identity:
         """Return the failure that consists of these of its ``anomalies``, and is named after the first."""
         first, *others = anomalies
-        faults = {one: self.other_faults.get(one, self.faults) for one in anomalies}
+        faults = {one: self.faults_before(one) for one in anomalies}
         return Identity(
             ANY_INVARIANT if first.startswith(INVARIANT) else first,
             also=tuple(one for one in others if not one.startswith(INVARIANT)),

@@ -15,10 +15,13 @@ from harness.failures import accepted_lines, committed_records, stored_records
 from harness.failures.record import Record, failure_id
 from harness.failures.systems import project_root
 from harness.planning.project_root import repository_around
+from harness.storage.redaction import PLACEHOLDER
 from harness.storage.store import Store
 
 PREFIX_MIN = 4
 """The beginning of an id names a failure if it has this many digits."""
+NUMBERS_MAX = 20
+"""No key has more failures than this with different needs."""
 PRECEDENCE = ("accepted", "fixed", "open")
 """A run that fits several failures counts as the one whose state comes first."""
 
@@ -138,7 +141,14 @@ def _fits(record: Record, system: str, failure: Identity) -> bool:
         return accepted_lines.covers(record, system, failure)
     if record.state == "accepted" and record.is_beside_accepted and not failure.is_beside_accepted:
         return False
-    return record.system == system and record.key == failure.key and record.can_follow(failure.faults)
+    return record.system == system and _has_key(record, failure.key) and record.can_follow(failure.faults)
+
+
+def _has_key(record: Record, key: str) -> bool:
+    """A committed key lacks whatever looked like a secret, but its id is derived from the whole key."""
+    if not PLACEHOLDER.search(record.key):
+        return record.key == key
+    return any(record.id == failure_id(record.system, key, number) for number in range(1, NUMBERS_MAX + 1))
 
 
 def shown_in(record: Record, failures: Iterable[Identity]) -> Identity | None:
@@ -148,6 +158,6 @@ def shown_in(record: Record, failures: Iterable[Identity]) -> Identity | None:
     """
     for failure in failures:
         hides = failure.key != record.key and not failure.is_accepted and failure.includes(record.key)
-        if failure.id == record.id or (hides and record.can_follow(failure.faults)):
+        if failure.id == record.id or (hides and record.can_follow(failure.faults_before(record.key))):
             return failure
     return None

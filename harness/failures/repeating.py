@@ -11,6 +11,7 @@ from itertools import count
 from pathlib import Path
 from typing import Literal, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.diagnosis.identity import Identity
@@ -27,8 +28,10 @@ from harness.planning import guest, project
 from harness.planning.plan import make_plan
 from harness.planning.project_root import working_in
 from harness.planning.spec import RunSpec
+from harness.running.recording.fault_statistics import FAULT_EFFECT_CHECKER
 from harness.running.run import Recording
 from harness.storage import node_data
+from harness.storage.redaction import PLACEHOLDER
 
 SIMULATED_LIMITS = Limits(real_s=60)
 SEEDS = 2**63
@@ -62,6 +65,10 @@ def reproducing(known: Known, record: Record) -> Iterator[RunSpec]:
     directory = known.root / reproducer.directory
     if not directory.is_dir():
         raise UsageError(f"the reproducer of failure {record.id} runs in {directory}, which does not exist")
+    if missing := dict.fromkeys(PLACEHOLDER.findall(msgspec.json.encode(reproducer.spec).decode())):
+        raise UsageError(
+            f"the reproducer of failure {record.id} has secrets; set these variables: {', '.join(missing)}"
+        )
     with working_in(directory):
         spec, settings = reproducer.spec, project.load()
         stated = {"bin": spec.bin} if spec.bin else {"system": spec.system}
@@ -73,8 +80,11 @@ def is_telling(record: Record, entry: Entry) -> bool:
     """Return whether a run that lacks a failure could have shown it."""
     if entry.verdict == "unknown" and entry.undecided in ("", "run", "starved", _checker_of(record)):
         return False
-    has_served = entry.ok or not entry.operations or entry.use is None
-    return bool(has_served) and not _masking(record, entry.failures)
+    has_served = entry.ok or not entry.operations
+    has_effects = any(faults.effective for faults in entry.fault_effects.values())
+    was_tested = has_served and (has_effects or entry.undecided != FAULT_EFFECT_CHECKER)
+    is_simulated = entry.use is None
+    return bool(was_tested or is_simulated) and not _masking(record, entry.failures)
 
 
 def _masking(record: Record, failures: Sequence[Identity]) -> list[str]:

@@ -47,7 +47,8 @@ def read_all(store: Store) -> Iterator[tuple[Path, Record]]:
     """Yield the readable records, each after its directory."""
     for file in sorted((store.root / KNOWN_DIRECTORY).glob(f"*/*/{KNOWN_FILE}")):
         if stored := read_json(file, _Stored):
-            yield file.parent, stored.failure
+            if stored.failure.id == file.parent.name:  # The id says where the record is written.
+                yield file.parent, stored.failure
         elif earlier := read_json(file, _Format1):
             with suppress(UsageError):
                 yield file.parent, _upgraded(earlier, file.parent)

@@ -36,6 +36,8 @@ def system_of(spec: RunSpec) -> str:
     stated = [*map(_in_project, spec.args), *(f"{one}={settings[one]}" for one in sorted(settings))]
     if not stated:
         return name
+    root = f"={project_root()}/"
+    stated = [text.replace(root, "=") for text in stated]
     return f"{name} ({Redactor([], keeps_places=True).text(shlex.join(stated))})"
 
 

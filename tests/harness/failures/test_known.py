@@ -2,7 +2,6 @@
 
 from itertools import permutations
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -10,15 +9,18 @@ from msgspec.structs import replace
 
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
+from harness.executing.entries.journal_entry import FaultEffects
 from harness.failures import accepted_lines
 from harness.failures.known import Known, shown_in
 from harness.failures.record import Record, Reproducer, Seen, failure_id
-from harness.failures.repeating import is_telling
+from harness.failures.repeating import is_telling, reproducing
 from harness.failures.sightings import Sightings
 from harness.failures.systems import system_of
 from harness.planning.spec import RunSpec
+from harness.running.recording.resource_use import Use
 from harness.storage.store import Store
 from nemeses.fault import Fault
+from tests.harness.campaigns.entries import entry as ran
 
 LOST, STALE = "set-full:lost", "set-full:stale"
 HARMLESS = "invariant harmless"
@@ -146,8 +148,15 @@ def test_an_accepted_consequence_is_no_excuse_for_that_anomaly_alone(was_alone):
     ],
 )
 def test_a_run_does_not_clear_a_failure_that_another_one_may_mask(key, other, can_tell):
-    entry = SimpleNamespace(verdict="invalid", ok=1, failures=[other])
+    entry = replace(ran(), verdict="invalid", identities=[other])
     assert is_telling(record(key), entry) is can_tell
+
+
+@pytest.mark.parametrize("effective", [0, 1])
+def test_a_real_run_does_not_clear_a_failure_if_no_fault_took_effect(effective):
+    effects = {"kill": FaultEffects(effective=effective)}
+    entry = replace(ran(), verdict="unknown", undecided="bite", ok=1, fault_effects=effects, use=Use(1, 1, 1))
+    assert is_telling(record(), entry) is bool(effective)
 
 
 def test_an_accepted_crash_covers_its_outage():
@@ -161,6 +170,8 @@ def test_a_failure_is_not_gone_because_a_worse_one_names_the_run():
     failures = Known().identified("db", [Identity(LOST, also=(STALE,))])
     assert shown_in(record(STALE), failures)
     assert not shown_in(record("set-full:duplicated"), failures)
+    later = [replace(failures[0], other_faults={STALE: ("kill",)})]
+    assert shown_in(record(STALE, needs=[["kill"]]), later)
 
 
 @pytest.mark.parametrize(("failed", "runs", "clearing"), [(30, 30, 3), (5, 5, 3), (1, 5, 20), (0, 0, 19)])
@@ -185,8 +196,50 @@ def test_a_committed_failure_needs_no_store_and_has_nothing_private(project, tmp
     assert not any(private in text for private in ("hunter2", str(tmp_path), "a/run"))
     read = Known.load(None).records[decided.id]
     assert (read.state, read.because, read.needs, read.runs) == ("accepted", "DB-1", [["power-loss"]], 0)
-    assert read.reproducer.spec == replace(spec, system="./db.py")
+    assert read.reproducer.spec == spec
     assert Known.load(project).records[decided.id].runs == 9
+
+
+def test_a_committed_failure_means_the_same_in_another_clone(project, tmp_path_factory, monkeypatch):
+    def here():
+        return RunSpec(bin=f"{Path.cwd()}/node", args=[f"--conf={Path.cwd()}/conf", f"{Path.home()}/data"])
+
+    Path("node").touch()
+    reproducer = Reproducer(sign=LOST, spec=here(), directory="test")
+    file = Known.load(project).commit(accepted(system=system_of(here()), reproducer=reproducer))
+    assert str(Path.cwd()) not in file.read_text()
+    assert f"{Path.home()}/" not in file.read_text().partition("reproducer:")[2]
+    monkeypatch.chdir(Path.cwd().copy(tmp_path_factory.mktemp("other") / "clone"))
+    [read] = Known.load(None).records.values()
+    assert (read.system, read.reproducer.spec) == (system_of(here()), here())
+
+
+def test_a_failure_stays_accepted_although_its_file_lacks_what_looks_like_a_secret(project):
+    spec = RunSpec(bin="db", args=["--password=hunter2-hunter2"])
+    system, failure = system_of(spec), Identity("progress:x", error="invalid token: expired")
+    reproducer = Reproducer(sign=failure.sign, spec=spec)
+    decided = accepted(failure.key, [[]], id=failure_id(system, failure.key), system=system)
+    text = Known.load(project).commit(replace(decided, anomalies=[], reproducer=reproducer)).read_text()
+    assert not any(secret in text for secret in ("hunter2", "expired"))
+    known = Known.load(None)
+    others = replace(failure, error="invalid token: forged")
+    assert [one.is_accepted for one in known.identified(system, [failure])] == [True]
+    assert [one.is_accepted for one in known.identified(system, [others])] == [False]
+    with pytest.raises(UsageError, match="SECRET_"), reproducing(known, known.records[decided.id]):
+        pass
+
+
+def test_a_reason_does_not_show_a_variable(project, monkeypatch):
+    Known.load(project).commit(replace(accepted(), because="REDACTED(DB_TOKEN)"))
+    monkeypatch.setenv("DB_TOKEN", "hunter2-hunter2")
+    assert "hunter2" not in Known.load(None).records[accepted().id].because
+
+
+def test_a_stored_record_cannot_name_another_directory(project):
+    Known.load(project).save(record())
+    [file] = project.root.glob("known/*/*/known.json")
+    file.write_text(file.read_text().replace(record().id, "../../../outside"))
+    assert not Known.load(project).records
 
 
 def test_deleting_its_file_reopens_a_failure(project):
@@ -202,6 +255,7 @@ def test_deleting_its_file_reopens_a_failure(project):
         ("state: accepted", "state: done", "state"),
         ("because:", "becaus:", "becaus"),
         ("needs:\n- [power-loss]\n", "", "needs"),
+        ("reproducer:", "decided:", "reproducer"),
         ("title:", "<<<<<<< HEAD\ntitle:", ".yaml"),
     ],
 )
