@@ -534,7 +534,7 @@ class CampaignRunner:
             missing_runs,
             known,
             short=coverage.short if coverage else None,
-            limitations=campaign_limitations.limitations(runs, coverage),
+            limitations=[*campaign_limitations.limitations(runs, coverage), *self.failures.lapsed()],
             is_partial=self._is_partial,
         )
         totals = figures(runs, self.started)

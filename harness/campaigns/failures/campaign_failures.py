@@ -16,11 +16,13 @@ from harness.campaigns.results.recurrence import Recurrence, Status, urgency
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.executing.entries.journal_entry import Entry
+from harness.failures import committed_records
 from harness.failures.known import Known, shown_in
 from harness.failures.record import Record
 from harness.failures.repeating import is_telling
 from harness.failures.sightings import Sightings
 from harness.failures.systems import config_of, system_of
+from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
 from harness.shrinking.other_failures import other_failures
@@ -92,6 +94,18 @@ class CampaignFailures:
                 rerun,
                 [one for one in self._entries if is_rerun(one.number) and one.cell == rerun_cell(index)],
             )
+
+    def lapsed(self) -> Iterator[Limitation]:
+        """Yield a limitation for each fixed failure whose reproducer no longer gets a verdict."""
+        for (record, _), attempts in self._attempts():
+            file = committed_records.file_of(self.known.root, record)
+            has_verdict = any(attempt.failures or is_telling(record, attempt) for attempt in attempts)
+            if record.state == "fixed" and attempts and not has_verdict and file.is_file():
+                subject = f"the fixed failure {record.id} could not be retried ({attempts[-1].brief})"
+                name = file.relative_to(self.known.root)
+                yield Limitation(
+                    Kind.NO_VERDICT, subject, f"repair the reproducer in {name}, or delete that file"
+                )
 
     def _successors(self) -> list[tuple[str, Record]]:
         """Pair the id of a failure with each record of an earlier release whose reproducer has shown it."""

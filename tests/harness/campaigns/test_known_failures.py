@@ -15,6 +15,7 @@ from harness.campaigns.failures import reruns
 from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.runner import read_state
+from harness.errors import UsageError
 from harness.failures.known import Known
 from harness.failures.record import Record, Reproducer, failure_id
 from harness.planning.spec import RunSpec
@@ -235,3 +236,18 @@ def test_an_accepted_failure_does_not_end_the_attempts_at_a_fixed_one(
     made = judged(monkeypatch, lambda _: "invalid")
     assert run(call)[0] == 0
     assert [spec.seed for spec in made] == [100, 101, 102, 1, 2, 3]
+
+
+def test_a_fixed_failure_whose_reproducer_no_longer_runs_is_no_pass(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        if spec.seed >= 100:
+            raise UsageError("there is no such workload")
+        return "valid"
+
+    commit("fixed")
+    judged(monkeypatch, judge)
+    code, out, _ = run(call)
+    assert code == 2
+    assert mentions(out, "no such workload", f"splitbrain-known/{NAME}.yaml")
