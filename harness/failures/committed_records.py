@@ -50,9 +50,12 @@ def file_of(root: Path, record: Record) -> Path:
     return root / DIRECTORY / f"{record.id}.yaml"
 
 
-def read_all(root: Path) -> Iterator[Record]:
-    """Yield the project's records. Raises UsageError if one is malformed, because that would lose a decision."""
-    for file in sorted((root / DIRECTORY).glob("[!.]*.yaml")):
+def read_all(root: Path, copy: Path | None = None) -> Iterator[Record]:
+    """Yield the records of the project at ``root``, or those in a ``copy`` of it.
+
+    Raises UsageError if one is malformed, because that would lose a decision.
+    """
+    for file in sorted(((copy or root) / DIRECTORY).glob("[!.]*.yaml")):
         fields = load_yaml(file, "an accepted or fixed failure")
         if not isinstance(fields, dict) or fields.pop("format", None) != FORMAT:
             raise UsageError(
@@ -64,7 +67,7 @@ def read_all(root: Path) -> Iterator[Record]:
             raise UsageError(f"{file}: it lacks `reproducer`; restore the file, or delete it")
         fields["reproducer"] = filled(fields["reproducer"])
         record = decode(fields, Record, str(file), lambda _: ("accepted", "fixed"))
-        if file != file_of(root, record):
+        if file != file_of(copy or root, record):
             raise UsageError(f"{file}: it has the id {record.id!r}, so its name must be {record.id}.yaml")
         if record.state == "open":
             raise UsageError(
@@ -79,7 +82,8 @@ def read_all(root: Path) -> Iterator[Record]:
 
 def write(root: Path, record: Record) -> Path:
     """Write the file of a record that has a reproducer, and return it."""
-    stored = msgspec.to_builtins(replace(record, first=record.first and replace(record.first, run="")))
+    first = record.first and replace(record.first, run="", faults=None)
+    stored = msgspec.to_builtins(replace(record, first=first))
     fields: dict[str, Any] = {"format": FORMAT, **{name: stored[name] for name in FIELDS if name in stored}}
     usual = msgspec.to_builtins(RunSpec())
     run = {name: value for name, value in fields["reproducer"]["run"].items() if value != usual[name]}

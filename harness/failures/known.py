@@ -49,10 +49,13 @@ class Known:
             known.records[record.id] = record
             known._directories[record.id] = directory
         for decided in committed_records.read_all(root):
-            stored = known.records.get(decided.id, decided)
-            fields = {name: getattr(decided, name) for name in committed_records.FIELDS}
-            known.records[decided.id] = replace(stored, **fields)
+            known.add_committed(decided)
         return known
+
+    def add_committed(self, decided: Record) -> None:
+        """Take what a file in the project says of a failure, and keep what only the store has."""
+        fields = {name: getattr(decided, name) for name in committed_records.FIELDS}
+        self.records[decided.id] = replace(self.records.get(decided.id, decided), **fields)
 
     def named(self, name: str) -> Record:
         """Return the failure whose id is or begins with ``name``. Raises UsageError."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Iterable
-from typing import Literal
+from typing import Annotated, Literal
 
 import msgspec
 
@@ -14,6 +14,7 @@ from harness.storage.bisection import Bisection
 from splitbrain_io.english import listing
 
 State = Literal["open", "accepted", "fixed"]
+Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
 
 ID_DIGITS = 7
 EXAMPLES_MAX = 12
@@ -22,7 +23,7 @@ INCLUDE_A_KILL = frozenset({"power-loss", CRASH_POINT, "second-failure"})
 """A run with one of these faults has had a kill too."""
 MISSED = 0.05
 """A failure counts as absent if so many runs of its reproducer have passed that this is the chance of missing it."""
-CLEARING_RUNS_MIN = 3
+CLEARING_RUNS_MIN, CLEARING_RUNS_MAX = 3, 100_000
 
 
 class Seen(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -34,6 +35,8 @@ class Seen(msgspec.Struct, frozen=True, omit_defaults=True):
     """the directory of the run, relative to the store"""
     has_changes: bool = False
     """whether the working tree differed from the commit, which therefore may not have the failure"""
+    faults: list[str] | None = None
+    """the fewest types of faults after which the failure showed there"""
 
 
 class Sample(Seen, frozen=True, omit_defaults=True):
@@ -61,8 +64,8 @@ class Reproducer(msgspec.Struct, kw_only=True, omit_defaults=True):
     """its worst anomaly, as ``checker:type``"""
     faults: list[str] = []
     """the types of the faults that had begun by then"""
-    failed: int = 0
-    runs: int = 0
+    failed: Count = 0
+    runs: Count = 0
     is_shrunk: bool = False
     directory: str = "."
     """where the run's paths start, relative to the project's root"""
@@ -89,8 +92,8 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
     last: Seen | None = None
     decided: Seen | None = None
     """when it was accepted, or verified as fixed"""
-    failed_runs: int = 0
-    runs: int = 0
+    failed_runs: Count = 0
+    runs: Count = 0
     trend: list[Sample] = []
     """the latest samples, oldest first. They are here because CI keeps only the records from night to night"""
     gone: str = ""
@@ -124,7 +127,7 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
         """
         failed, runs = self.rate
         passes, missed = 0, 1.0
-        while missed > MISSED or passes < CLEARING_RUNS_MIN:
+        while passes < CLEARING_RUNS_MIN or (missed > MISSED and passes < CLEARING_RUNS_MAX):
             missed *= (runs - failed + 1 + passes) / (runs + 2 + passes)
             passes += 1
         return passes

@@ -75,7 +75,7 @@ class Sightings:
             failure = sighted.failure
             new = Record(id=failure.id, title=failure.title, system=sighted.system, key=failure.key)
             record = known.records.setdefault(failure.id, new)
-            record.last = tested
+            record.last = replace(tested, faults=sighted.examples[0].faults)
             _add_sighting(known, record, sighted, directories.get(failure.id))
         for record in [known.records[one] for one in {*changed, *self.by_id}]:
             record.runs += self.runs[record.system]
@@ -106,8 +106,8 @@ def _add_sighting(known: Known, record: Record, sighted: Sighted, directory: Pat
         record.examples = with_fewest_faults([*record.examples, *sighted.examples])
     if directory is not None:
         with suppress(OSError, UsageError):  # The run's files may have been deleted.
-            record.last = _seen_in(known, directory)
             found = reproducer_in(known, record, sighted.failure, directory)
+            record.last = replace(_seen_in(known, directory), faults=found.faults)
             old = record.reproducer
             if old is None or (record.state == "open" and (record.gone or found.is_shrunk > old.is_shrunk)):
                 record.reproducer, record.gone = found, ""

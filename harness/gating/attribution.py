@@ -73,7 +73,10 @@ class FailureCase:
     is_doubtful: bool
     """This is true while a lack of CPU time may explain all its runs."""
     is_side_effect: bool = False
-    """This is true for a further anomaly of an old failure, which is reported only if the change has brought it."""
+    """This is true for a further anomaly of an old failure, unless it followed a further type of fault.
+
+    It is reported only if the change has brought it.
+    """
     runs: int = 0
     """This many runs have had it, not counting repetitions."""
     compared_at: int = 0
@@ -196,8 +199,9 @@ class Attribution:
             if self.origin(case) == "old" and not (failure.crash or failure.is_accepted):
                 further = (failure.further([anomaly]) for anomaly in failure.anomalies[1:])
                 lacking = [other for other in further if not self.base_has(other)]
-                for other in self.known.identified(lacking[:1]):
-                    yield self._case_of(other, run, arms, is_side_effect=True), other
+                later = [other for other in lacking if other.key not in failure.consequences]
+                for other in self.known.identified((later or lacking)[:1]):
+                    yield self._case_of(other, run, arms, is_side_effect=not later), other
 
     def _case_of(
         self, failure: Identity, run: ObservedRun, arms: Sequence[str], *, is_side_effect: bool = False
@@ -217,11 +221,10 @@ class Attribution:
         for case in self.cases:
             if case.failure.id == failure.id and not case.is_known and self.origin(case) == "old":
                 record = self._open_on_base(case.failure)
-        if record is None or record.reproducer is None or not self.known.is_known(failure):
+        faults = self.known.faults_on_base.get(failure.id)
+        if record is None or faults is None or implied_by(failure.faults).issuperset(faults):
             return
-        if implied_by(failure.faults).issuperset(record.reproducer.faults):
-            return
-        record.needs = [record.reproducer.faults]
+        record.needs = [faults]
         spec = self.known.reproducer_of(record)
         if spec is not None and self.backend.has_base and not self.is_decided:
             self._note(f"finding out which faults the failure {record.id} needs")
@@ -229,16 +232,20 @@ class Attribution:
             trials = BaseTrials(
                 self.known.known, record, self.backend, self.budget, directory, self.saw_on_base
             )
+            search = NeedsSearch(trials, self.backend.in_arm(spec, BASE))
             with self.budget.repeating():
-                NeedsSearch(trials, self.backend.in_arm(spec, BASE)).run(is_brief=True)
+                search.run(is_brief=True)
+            if not search.has_recurred:
+                record.needs = [faults]
         if other := split_off(self.known.known, record):
             # Its runs may be those of any version, so it does not inherit the history of the base.
             self.known.known.records[other.id] = replace(other, first=None, last=None)
 
     def _open_on_base(self, failure: Identity) -> Record:
         """Record a failure of the base with its run that had the fewest types of faults."""
-        run, shown = min(self.on_base(failure), key=lambda found: len(found[1].faults))
-        return self.known.open(replace(failure, faults=shown.faults), run.spec, is_on_base=True)
+        runs = [(run, shown.faults_before(failure.key)) for run, shown in self.on_base(failure)]
+        run, faults = min(runs, key=lambda found: len(found[1]))
+        return self.known.open(replace(failure, faults=faults), run.spec, is_on_base=True)
 
     def _add_run(
         self, case: FailureCase, run: ObservedRun, failure: Identity
@@ -407,7 +414,8 @@ class Attribution:
 
 def _explains(shown: Identity, failure: Identity) -> bool:
     """Return whether ``shown`` is this failure, and followed no type of fault that the failure's run lacked."""
-    return shown.includes(failure.key) and implied_by(failure.faults).issuperset(shown.faults)
+    key = failure.key
+    return shown.includes(key) and implied_by(failure.faults).issuperset(shown.faults_before(key))
 
 
 def _before(spec: RunSpec, failure: Identity) -> RunSpec:

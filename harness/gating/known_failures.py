@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -57,14 +58,31 @@ class KnownFailures:
         self.system = system_of(setup)
         self.known = known or (Known.load(history.store) if history.store else Known())
         self._history = history
+        self._keep_fixed_of_base()
         is_before_base = cache(self._is_before_base)
-        self._ids_of_base = {
-            record.id
+        self.faults_on_base = {
+            record.id: seen.faults
             for record in self._records("open")
             for seen in (record.first, record.last)
-            if seen and not seen.has_changes and not self.known.is_earlier(record)
+            if seen and seen.faults is not None and not seen.has_changes
             if is_before_base(seen.commit)
         }
+        """The base's own history has had each of these open failures, after these types of faults.
+
+        A record's reproducer does not tell, because any version may have supplied it.
+        """
+
+    def _keep_fixed_of_base(self) -> None:
+        """What the base has fixed stays fixed. A change that reverts a fix also reverts the failure's file."""
+        history, known = self._history, self.known
+        if not (history.commit and known.root.is_relative_to(history.root)):
+            return
+        copy = versions.tree_of(history.root, history.commit) / known.root.relative_to(history.root)
+        with suppress(UsageError):  # The change may repair a malformed file.
+            for record in committed_records.read_all(known.root, copy):
+                present = known.records.get(record.id)
+                if record.state == "fixed" and (present is None or present.state != "fixed"):
+                    known.add_committed(record)
 
     def _records(self, state: str) -> list[Record]:
         records = self.known.records.values()
@@ -86,7 +104,7 @@ class KnownFailures:
 
     def is_known(self, failure: Identity) -> bool:
         """Return whether a failure is accepted, or the store has seen it on the base's own history."""
-        return failure.is_accepted or failure.id in self._ids_of_base
+        return failure.is_accepted or failure.id in self.faults_on_base
 
     def reproducer_of(self, record: Record | None) -> RunSpec | None:
         """Return a failure's reproducer for the system under test, if it has one that fits."""
@@ -130,7 +148,7 @@ class KnownFailures:
             )
             record.gone = ""
         if is_replaced:
-            self._ids_of_base.add(record.id)
+            self.faults_on_base[record.id] = list(_without_upgrade(failure).faults)
         return record
 
     def _in_working_tree(self, spec: RunSpec) -> RunSpec:
@@ -160,7 +178,8 @@ class KnownFailures:
             if record.state == "open" and record.reproducer:
                 record.reproducer.spec = self._in_working_tree(record.reproducer.spec)
             if record.last and sighting.is_on_base:
-                on_base = Seen(record.last.at, self._history.commit, record.last.run)
+                faults = self.faults_on_base.get(record.id)
+                on_base = Seen(record.last.at, self._history.commit, record.last.run, faults=faults)
                 record.first = on_base if record.first == record.last else record.first
                 record.last = on_base
             self.known.save(record)

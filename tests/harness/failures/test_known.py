@@ -124,6 +124,12 @@ def test_an_anomaly_after_a_further_fault_is_no_consequence(faults, anomalies):
     assert [one.anomalies for one in known.records.values()] == [anomalies]
 
 
+def test_a_sighting_has_the_fewest_faults_of_its_runs():
+    sighted(known := Known(), Identity(LOST, faults=("kill", "pause")), Identity(LOST, faults=("pause",)))
+    sighted(known, Identity(LOST, faults=("kill",)))
+    assert [(one.first.faults, one.last.faults) for one in known.records.values()] == [(["pause"], ["kill"])]
+
+
 @pytest.mark.parametrize("was_alone", [False, True])
 def test_an_accepted_consequence_is_no_excuse_for_that_anomaly_alone(was_alone):
     known = Known([accepted(HARMLESS, needs=[[]])])
@@ -182,6 +188,7 @@ def test_a_rarer_or_less_certain_failure_needs_more_passes(failed, runs, clearin
 
 def test_random_runs_stand_in_for_a_rate_that_was_not_measured():
     assert record(failed_runs=2, runs=100).clearing_runs > 300
+    assert record(runs=10**12).clearing_runs < 10**6
 
 
 def test_a_committed_failure_needs_no_store_and_has_nothing_private(project, tmp_path, monkeypatch):
@@ -256,6 +263,7 @@ def test_deleting_its_file_reopens_a_failure(project):
         ("because:", "becaus:", "becaus"),
         ("needs:\n- [power-loss]\n", "", "needs"),
         ("reproducer:", "decided:", "reproducer"),
+        ("sign:", "runs: -2\n  sign:", "runs"),
         ("title:", "<<<<<<< HEAD\ntitle:", ".yaml"),
     ],
 )

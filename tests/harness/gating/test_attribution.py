@@ -230,6 +230,22 @@ def test_a_further_anomaly_of_an_old_failure_is_new_if_the_change_keeps_having_i
     assert answer.verdict == verdict
 
 
+def harmless_then_lost(fault):
+    """Return a run that breaks an invariant before any fault, and loses a write after one."""
+    failure = Identity(LOST, invariants=("invariant harmless",), other_faults={LOST: (fault,)})
+    return ObservedRun(under(fault), failures=[failure])
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+@pytest.mark.parametrize(("on_base", "verdict"), [("kill", "valid"), ("power-loss", "invalid")])
+def test_an_old_invariant_hides_no_loss_after_other_faults(is_accepted, on_base, verdict):
+    key = "invariant harmless"
+    harmless = replace(record(), id=failure_id("kv", key), key=key, needs=[[]], anomalies=[key])
+    attribution = gate(Scripted(), *[harmless] * is_accepted)
+    attribution.saw_on_base(harmless_then_lost(on_base))
+    assert answer_to(attribution, harmless_then_lost("kill")).verdict == verdict
+
+
 def test_a_failure_that_only_a_repetition_shows_is_examined_too():
     answer = answer_to(gate(Scripted(base="L", change="LS.")))
     assert [finding.anomalies for finding in answer.findings if finding.stops] == [[STALE]]
@@ -303,11 +319,13 @@ def repository(tmp_path, monkeypatch):
 def test_an_open_failure_is_known_only_from_the_history_of_the_base(repository):
     history, earlier, later = repository
     for seen, verdict in [
-        (Seen("2027", earlier), "valid"),
-        (Seen("2027", later), "invalid"),
-        (Seen("2027", history.commit, has_changes=True), "invalid"),
+        (Seen("2027", earlier, faults=["kill"]), "valid"),
+        (Seen("2027", later, faults=["kill"]), "invalid"),
+        (Seen("2027", history.commit, has_changes=True, faults=["kill"]), "invalid"),
+        # Another version has supplied the reproducer, which needs only a kill.
+        (Seen("2027", earlier, faults=["power-loss"]), "invalid"),
     ]:
-        Known(store=history.store).save(record("open", first=seen, last=seen))
+        Known(store=history.store).save(replace(record("open", first=seen, last=seen), needs=None))
         assert answer_to(gate(Scripted(), history=history)).verdict == verdict
 
 
@@ -335,6 +353,24 @@ def test_a_hunt_begins_with_fixed_failures_and_those_that_the_change_accepts(
     before = history.before if is_added else Path.read_bytes
     known = KnownFailures(SETUP, BaseHistory(history.store, history.root, history.commit, before))
     assert [rerun.record.id for rerun in known.reruns(SETUP)] == [ID] * is_retried
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_a_failure_stays_fixed_although_the_change_reverts_its_file(repository, is_accepted):
+    history, earlier, _ = repository
+    fixed = record("fixed", first=Seen("2027", earlier, faults=["kill"]))
+    file = Known(store=history.store, root=history.root).commit(fixed)
+    git(history.root, "add", str(file))
+    git(history.root, "commit", "--quiet", "--message=fix")
+    history = BaseHistory(history.store, history.root, git(history.root, "rev-parse", "HEAD"))
+    file.unlink()
+    if is_accepted:
+        committed_records.write(history.root, record())
+    attribution = gate(Scripted(), history=history)
+    assert [rerun.record.id for rerun in attribution.known.reruns(SETUP)] == [ID]
+    [finding] = answer_to(attribution).findings
+    assert (finding.stops, "Regression" in finding.text) == (True, True)
 
 
 @pytest.mark.parametrize(
