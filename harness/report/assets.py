@@ -13,7 +13,7 @@ lazy from jinja2 import Environment, FileSystemBytecodeCache, PackageLoader, Str
 lazy from markupsafe import Markup
 
 from harness.diagnosis.prose import code_spans
-from harness.storage.store import write_atomic
+from harness.storage.store import when, write_atomic
 
 BYTES_MAX = 5_000_000
 
@@ -61,6 +61,7 @@ def _environment() -> Environment:
         lstrip_blocks=True,
     )
     environment.filters["with_code"] = _with_code
+    environment.filters["when"] = when
     return environment
 
 

@@ -53,6 +53,15 @@ def utc_now() -> str:
     return datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
 
 
+def when(stamp: str) -> str:
+    """Return a time of ``utc_now`` for people, as in ``22 Nov 2026, 17:45 UTC``. Any other text stays as it is."""
+    try:
+        time = datetime.fromisoformat(stamp)
+    except ValueError:
+        return stamp
+    return f"{time.day} {time:%b %Y, %H:%M} UTC"
+
+
 def write_atomic(path: Path, data: bytes | str) -> None:
     """Replace ``path`` as a whole: a reader sees the old content or the new."""
     scratch = path.with_name(f".{path.name}.{os.getpid()}.tmp")

@@ -9,13 +9,16 @@ import msgspec
 from harness.campaigns.results.starvation import Starvation
 from harness.executing.entries.verdict_counts import RunTally
 from harness.executing.entries.workload_totals import WorkloadTotals, add_totals
-from harness.limitations import Limitation
-from splitbrain_io.english import count
+from harness.limitations import Kind, Limitation
+from splitbrain_io.english import count, listing
 
 SHORT = "short"
 """the group of the journal entries of failed short runs"""
 POINT_FAULTS = ("drop", "delay", "duplicate", "isolate", "pause", "kill", "power-loss")
 """A *message point* is one of these faults at one type of message, written as ``drop vote``."""
+INTERRUPTED = Limitation(
+    Kind.NO_VERDICT, "the hunt was interrupted", "let it finish, or give it fewer --minutes"
+)
 
 
 def add_counts(into: dict[str, int], counts: Mapping[str, int]) -> None:
@@ -203,6 +206,23 @@ class Tried(msgspec.Struct, kw_only=True):
     first_pass: FirstPass | None = None
     starvation: Starvation | None = None
     limitations: list[Limitation] = []
+
+    @property
+    def summary(self) -> str:
+        """What was exercised, in one sentence."""
+        checked = sum(map(bool, self.workloads.values()))
+        effective = sum(map(bool, self.shapes.values()))
+        achievements = [
+            f"{checked} of {count(len(self.workloads), 'workload')} got a definite verdict in at least one run",
+            f"{effective} of {count(len(self.shapes), 'fault variant')} took effect",
+        ]
+        if self.leader_changes:
+            achievements.append(f"the leader changed {count(self.leader_changes, 'time')}")
+        if self.short and self.short.points_summary:
+            achievements.append(f"short runs {self.short.points_summary}")
+        if self.points:
+            achievements.append(f"sweeps {self.points.summary}")
+        return f"{listing(achievements)}."
 
 
 def ranges(lines: list[int]) -> str:

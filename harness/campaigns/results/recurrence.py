@@ -23,6 +23,8 @@ WORDS: dict[Status, str] = {
     "untried": "could not be retried",
     "gone": "not reproduced",
 }
+STATE_WORDS: dict[Status, str] = WORDS | {"new": "new", "again": "open", "accepted": "accepted"}
+"""Pages show these beside a failure's title."""
 
 
 class Recurrence(msgspec.Struct, kw_only=True):
@@ -48,6 +50,16 @@ class Recurrence(msgspec.Struct, kw_only=True):
     because: str = ""
     """It was accepted for this reason."""
     is_fixed: bool = False
+    needs: list[list[str]] | None = None
+    """This is ``Record.needs``."""
+    faults: list[list[str]] = []
+    """Its runs with the fewest types of faults had these."""
+    key: str = ""
+    """``Identity.key`` stands in for the ``id`` that the failures of earlier releases lack."""
+
+    @property
+    def is_seen(self) -> bool:
+        return self.state not in ("untried", "gone")
 
     @property
     def is_failing(self) -> bool:
@@ -60,7 +72,7 @@ class Recurrence(msgspec.Struct, kw_only=True):
     @property
     def line(self) -> str:
         """A status such as ``new failure 3cc89c3, in 2 of 40 runs: Lost write``."""
-        if self.state in ("untried", "gone"):
+        if not self.is_seen:
             return f"{WORDS[self.state]}: {self.id} {self.description or self.sign}".replace(":  ", ": ")
         line = f"{WORDS[self.state]} {self.id}".strip()
         if self.runs:
@@ -86,12 +98,23 @@ def accepted_line(statuses: Iterable[Recurrence]) -> str:
     return f"accepted: {', '.join(named)}" if named else ""
 
 
+def _by_state(statuses: Iterable[Recurrence]) -> str:
+    states = [status.state for status in statuses]
+    counts = {state: f"{states.count(state)} {STATE_WORDS[state]}" for state in ORDER if state in states}
+    if "returned" in counts:
+        counts["returned"] = count(states.count("returned"), "regression")
+    return ", ".join(counts.values())
+
+
 def failing_counts(statuses: Iterable[Recurrence]) -> str:
     """Count the failures that fail a campaign, as in ``2 new, 1 regression``."""
-    states = [one.state for one in statuses if one.is_failing]
-    counts = {
-        "new": f"{states.count('new')} new",
-        "returned": count(states.count("returned"), "regression"),
-        "again": f"{states.count('again')} open",
-    }
-    return ", ".join(text for state, text in counts.items() if state in states)
+    return _by_state(status for status in statuses if status.is_failing)
+
+
+def failure_count(statuses: Iterable[Recurrence]) -> str:
+    """Count the failures that were seen, as in ``3 failures: 2 new, 1 accepted``; "" if there are none."""
+    seen = [status for status in statuses if status.is_seen]
+    states = {status.state for status in seen}
+    if len(states) == 1:
+        return count(len(seen), WORDS[states.pop()])
+    return f"{count(len(seen), 'failure')}: {_by_state(seen)}" if seen else ""
