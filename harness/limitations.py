@@ -11,11 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
-MINUTES, REQUIRE_TESTED = "--minutes", "--require-tested"
+MINUTES = "--minutes"
 MORE_TIME = f"allow more {MINUTES}"
-LESS_LOAD = "run the gate on a less busy machine"
 WEAKLY = " on weak evidence"
-"""follows the word for a pass that is weak"""
+"""follows the word for a pass of an earlier release that lacked faults"""
 
 
 class Effect(StrEnum):
@@ -25,40 +24,29 @@ class Effect(StrEnum):
     """nothing; only reports and ``--verbose`` show it"""
     WARNING = "warning"
     """it is shown beside the verdict"""
-    WEAK = "weak"
-    """a gate's pass is weak, which ``--strict`` rejects; a hunt does not pass"""
+    UNTESTED = "untested"
+    """a gate says "Not tested" in place of "Passed", unless another system has run the change"""
     INCONCLUSIVE = "inconclusive"
     """there is no pass"""
+    WEAK = INCONCLUSIVE
 
 
 class Kind(StrEnum):
     """The kinds of limitation. Their values are stored in ``gate.json`` and ``campaign.json``."""
 
     TOO_FEW_RUNS = "too-few-runs"
-    COST_UNDECIDED = "cost-undecided"
-    UNATTRIBUTED = "unattributed"
+    FAULTS_MISSING = "faults-missing"
+    NOT_SEPARATED = "not-separated"
     UNCONFIRMED = "unconfirmed"
     NO_VERDICT = "no-verdict"
-    NOT_COMPARABLE = "not-comparable"
-    LINES_UNKNOWN = "lines-unknown"
 
-    FAULTS_MISSING = "faults-missing"
     NOT_EXERCISED = "not-exercised"
-    NOT_SEPARATED = "not-separated"
-    NOT_COMPARED = "not-compared"
-    CHECKS_CHANGED = "checks-changed"
-    RUN_MISSING = "run-missing"
-    BELOW_FLOOR = "below-floor"
-    COST_UNMEASURED = "cost-unmeasured"
-    BUSY_MACHINE = "busy-machine"
 
+    NOT_COMPARED = "not-compared"
     UNTRIED = "untried"
-    WORKLOAD_SKIPPED = "workload-skipped"
-    UNKNOWN_RUNS = "unknown-runs"
     STARVED = "starved"
     FAULTS_INEFFECTIVE = "faults-ineffective"
     FAULTS_SHORT = "faults-short"
-    FAULTS_UNCREDITED = "faults-uncredited"
     LASTING_ERROR = "lasting-error"
     CHECKER_WARNING = "checker-warning"
     CHECKER_REMARK = "checker-remark"
@@ -67,11 +55,27 @@ class Kind(StrEnum):
     EXCUSED = "excused"
     TOLERATED = "tolerated"
 
-    NOTHING_TO_CHECK = "nothing-to-check"
-    LINES_UNMEASURED = "lines-unmeasured"
     UNREACHED = "unreached"
-    FAULTS_UNMET = "faults-unmet"
     INAPPLICABLE = "inapplicable"
+
+    @classmethod
+    def _missing_(cls, value: object) -> Kind | None:
+        return next((kind for kind, names in FORMER_KINDS.items() if value in names), None)
+
+
+FORMER_KINDS = {
+    Kind.TOO_FEW_RUNS: ("below-floor", "cost-undecided", "attribution-unfinished"),
+    Kind.NOT_SEPARATED: ("unattributed",),
+    Kind.NO_VERDICT: ("not-comparable", "run-missing", "lines-unknown", "perhaps-more-frequent"),
+    Kind.NOT_COMPARED: ("cost-unmeasured", "checks-changed", "old-failures"),
+    Kind.UNTRIED: ("workload-skipped",),
+    Kind.STARVED: ("busy-machine",),
+    Kind.LASTING_ERROR: ("logged-crash",),
+    Kind.CHECKER_WARNING: ("unknown-runs", "faults-uncredited"),
+    Kind.UNREACHED: ("faults-unmet", "lines-unmeasured"),
+    Kind.INAPPLICABLE: ("nothing-to-check",),
+}
+"""Releases before 0.10.0 stored these further kinds, which are read as the kind beside them."""
 
 
 class Rule(NamedTuple):
@@ -79,8 +83,6 @@ class Rule(NamedTuple):
 
     effect: Effect
     meaning: str
-    flag: str = ""
-    """the flag that a suggested command raises, if it is ``MINUTES``, and otherwise omits"""
     label: str = "warning"
     """what its line begins with in the output of a test, a campaign or a hunt"""
     is_routine: bool = False
@@ -90,46 +92,26 @@ class Rule(NamedTuple):
 
 
 RULES = {
-    Kind.TOO_FEW_RUNS: Rule(
-        Effect.INCONCLUSIVE, "Fewer runs were checked than a pass needs.", MINUTES, "incomplete"
+    Kind.FAULTS_MISSING: Rule(
+        Effect.INCONCLUSIVE,
+        "A fault applies, but lacks root, a package or a declaration, or keeps nodes from starting.",
+        label="incomplete",
     ),
-    Kind.COST_UNDECIDED: Rule(Effect.INCONCLUSIVE, "A cost may have grown beyond its tolerance.", MINUTES),
-    Kind.UNATTRIBUTED: Rule(
-        Effect.INCONCLUSIVE, "Both versions have a failure, but the base proves nothing."
+    Kind.NOT_SEPARATED: Rule(Effect.INCONCLUSIVE, "The base used a part of the change, or proves nothing."),
+    Kind.TOO_FEW_RUNS: Rule(
+        Effect.INCONCLUSIVE, "Fewer runs were checked than a pass needs.", label="incomplete"
     ),
     Kind.UNCONFIRMED: Rule(
         Effect.INCONCLUSIVE, "A failure was neither confirmed nor cleared.", label="unconfirmed failure"
     ),
     Kind.NO_VERDICT: Rule(
         Effect.INCONCLUSIVE,
-        "A needed run broke or was aborted, most runs were unknown, or a hunt was interrupted.",
+        "A needed run or check gave no result, most runs were unknown, or a hunt was interrupted.",
         label="incomplete",
     ),
-    Kind.NOT_COMPARABLE: Rule(Effect.INCONCLUSIVE, "An upgrade or a cost could not be tested."),
-    Kind.LINES_UNKNOWN: Rule(
-        Effect.INCONCLUSIVE, "`--require-tested` cannot see which lines ran.", REQUIRE_TESTED
-    ),
-    Kind.FAULTS_MISSING: Rule(
-        Effect.WEAK,
-        "A fault applies, but lacks root, a package or a declaration, or keeps nodes from starting.",
-        label="incomplete",
-    ),
-    Kind.NOT_EXERCISED: Rule(Effect.WEAK, "The runs were not seen to reach the change."),
-    Kind.NOT_SEPARATED: Rule(Effect.WEAK, "The base used a part of the change."),
-    Kind.NOT_COMPARED: Rule(
-        Effect.WEAK, "The base lacks the system, fails without faults, or cannot be run apart."
-    ),
-    Kind.CHECKS_CHANGED: Rule(
-        Effect.WEAK,
-        "The change edits a real system's test or the settings, or the base's checks do not fit it.",
-    ),
-    Kind.RUN_MISSING: Rule(Effect.WEAK, "A planned run had no verdict, or sent no requests."),
-    Kind.BELOW_FLOOR: Rule(Effect.WEAK, "A shortened gate made fewer runs than the default floor.", MINUTES),
-    Kind.COST_UNMEASURED: Rule(Effect.WEAK, "A cost varied too much, or a setup was not measured.", MINUTES),
-    Kind.BUSY_MACHINE: Rule(Effect.WEAK, "The gate's runs lacked CPU time."),
-    Kind.UNTRIED: Rule(Effect.WARNING, "Time ran out before some workloads or faults were tried."),
-    Kind.WORKLOAD_SKIPPED: Rule(Effect.WARNING, "A workload could not be checked."),
-    Kind.UNKNOWN_RUNS: Rule(Effect.WARNING, "Some short runs were unknown.", needs_review=False),
+    Kind.NOT_EXERCISED: Rule(Effect.UNTESTED, "No changed line ran."),
+    Kind.NOT_COMPARED: Rule(Effect.WARNING, "The base lacks the system, or does not work."),
+    Kind.UNTRIED: Rule(Effect.WARNING, "A workload was skipped, or no run used a part of the change."),
     Kind.STARVED: Rule(
         Effect.WARNING, "A run lacked CPU time, or a failure was put down to that.", needs_review=False
     ),
@@ -142,10 +124,11 @@ RULES = {
     Kind.FAULTS_SHORT: Rule(
         Effect.WARNING, "Faults were too short to check availability during them.", needs_review=False
     ),
-    Kind.FAULTS_UNCREDITED: Rule(Effect.WARNING, "An expected failure was not shown to need its faults."),
     Kind.LASTING_ERROR: Rule(Effect.WARNING, "A node kept logging a new error after the last heal."),
     Kind.CHECKER_WARNING: Rule(
-        Effect.WARNING, "A checker found that runs tested little.", needs_review=False
+        Effect.WARNING,
+        "Some runs tested little or were unknown, or an expected failure needed no fault.",
+        needs_review=False,
     ),
     Kind.CHECKER_REMARK: Rule(Effect.WARNING, "A checker qualified its valid verdict.", label="note"),
     Kind.NOT_CHECKED: Rule(Effect.WARNING, "A guarantee was not checked in a run.", label="not checked"),
@@ -160,21 +143,16 @@ RULES = {
         is_routine=True,
         needs_review=False,
     ),
-    Kind.NOTHING_TO_CHECK: Rule(
-        Effect.NOTE, "A checker of nodes or timing had nothing to check.", label="not checked in any run"
+    Kind.UNREACHED: Rule(
+        Effect.NOTE, "No run had a workload, fault variant or setting, or a pair of them.", label="not tested"
     ),
-    Kind.LINES_UNMEASURED: Rule(
-        Effect.NOTE, "A gate could not see whether changed lines ran.", label="not measured"
-    ),
-    Kind.UNREACHED: Rule(Effect.NOTE, "No run had a workload, fault variant or setting.", label="not tested"),
-    Kind.FAULTS_UNMET: Rule(Effect.NOTE, "A named workload never met a fault type.", label="not tested"),
     Kind.INAPPLICABLE: Rule(
         Effect.NOTE,
-        "A fault was left out on purpose, or cannot apply to this system or environment.",
+        "A fault was left out on purpose, or a fault or checker cannot apply to this system or environment.",
         label="not tested",
     ),
 }
-"""Summaries list the reasons for a weak pass in this order."""
+"""A gate lists the limitations of an answer in this order."""
 
 
 class Limitation(msgspec.Struct, frozen=True, omit_defaults=True):

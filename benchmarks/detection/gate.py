@@ -46,6 +46,8 @@ from harness.gating.versions.acceptance import OF_A_SYNC
 
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
+UNBLOCKED = ("passed", "not tested")
+"""the results in ``gate.json`` that have the exit code 0"""
 BESIDE = "beside"
 BLIND_HUNT_MINUTES = 10.0
 KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless")
@@ -70,14 +72,13 @@ class PullRequest:
 
 
 class Result(NamedTuple):
-    """What one gate has decided. Only a pass has the fields from ``amber_rows`` to ``warns_at_harm``."""
+    """What one gate has decided. Only the exit code 0 has the fields from ``amber_rows`` to ``warns_at_harm``."""
 
     outcome: str
     naming: str = "none"
     """whether the cause that it named is ``right``, ``wrong`` or ``none``"""
     seconds: float = 0.0
     amber_rows: int = 0
-    is_weak: bool = False
     warnings: int = 0
     warns_at_harm: bool = False
     warns_of_sync: bool = False
@@ -221,13 +222,14 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
         if done.returncode not in OUTCOMES:
             print(f"{request.path.stem}: {done.stderr.strip()}", flush=True)
             return Result("error")
-        sections = json.loads((store / "gate/latest/gate.json").read_bytes())["sections"]
+        decision = json.loads((store / "gate/latest/gate.json").read_bytes())
+        sections = decision["sections"]
         if done.returncode:
             result, remarks = not_passed(request, sections, OUTCOMES[done.returncode])
         else:
             result, remarks = passed(request, sections, clone)
             amber = amber_rows((store / "gate/latest/summary.md").read_text("utf-8"))
-            result = result._replace(amber_rows=len(amber))
+            result = result._replace(amber_rows=len(amber), outcome=decision.get("result", "passed"))
             remarks += f"; amber: {', '.join(amber) or 'none'}"
         if syncs := vanished_syncs(sections):
             result = result._replace(warns_of_sync=True)
@@ -269,15 +271,14 @@ def not_passed(request: PullRequest, sections: list[Any], outcome: str) -> tuple
 
 def passed(request: PullRequest, sections: list[Any], clone: Path) -> tuple[Result, str]:
     warnings = findings(sections, "warning")
-    is_weak = any(section["answer"].get("weak") for section in sections)
     places = [place for one in warnings for place in one["places"] if is_harmful(place, request, clone)]
     limitations = (one for section in sections for one in section["answer"].get("limitations", ()))
     warned = len(warnings) + sum(one["effect"] == "warning" for one in limitations)
-    remarks = f"{'weak' if is_weak else 'not weak'}; warnings: {warned}"
+    remarks = f"warnings: {warned}"
     if request.functions:
         lines = ", ".join(f"{place['file']}:{place['first']}" for place in places)
         remarks += f"; in a harmful function: {lines or 'none'}"
-    return Result("passed", is_weak=is_weak, warnings=warned, warns_at_harm=bool(places)), remarks
+    return Result("passed", warnings=warned, warns_at_harm=bool(places)), remarks
 
 
 def is_harmful(place: dict[str, Any], request: PullRequest, clone: Path) -> bool:
@@ -343,7 +344,7 @@ def score(requests: list[PullRequest], given: argparse.Namespace) -> int:
     if given.beside:
         print_comparison([(request, each[BESIDE], each[""]) for request, each in results])
     outcomes = [(request.kind, each[""].outcome) for request, each in results]
-    return int(any(one == "error" or (kind == "harmless" and one != "passed") for kind, one in outcomes))
+    return int(any(one == "error" or (kind == "harmless" and one not in UNBLOCKED) for kind, one in outcomes))
 
 
 def print_scores(results: list[tuple[str, Result]]) -> None:
@@ -373,8 +374,8 @@ def print_comparison(results: list[tuple[PullRequest, Result, Result]]) -> None:
         print(
             f"median time to stop {len(bugs)} bugs: {now:.1f} s, beside {before:.1f} s; ratio {now / before:.2f}"
         )
-    passing = [(request.path.stem, old, new) for request, old, new in harmful if new.outcome == "passed"]
-    missed = [name for name, old, _ in passing if old.outcome != "passed"]
+    passing = [(request.path.stem, old, new) for request, old, new in harmful if new.outcome in UNBLOCKED]
+    missed = [name for name, old, _ in passing if old.outcome not in UNBLOCKED]
     green = [name for name, old, new in passing if old.amber_rows and not new.amber_rows]
     print(f"harmful changes that pass only now: {', '.join(missed) or 'none'}")
     print(f"harmful changes that had an amber row, and now have none: {', '.join(green) or 'none'}")
@@ -382,10 +383,12 @@ def print_comparison(results: list[tuple[PullRequest, Result, Result]]) -> None:
 
 def print_totals(kind: str, results: list[Result]) -> None:
     outcomes = [one.outcome for one in results]
-    counts = ", ".join(f"{outcomes.count(name)} {name}" for name in (*OUTCOMES.values(), "error"))
-    weak, warned = sum(one.is_weak for one in results), sum(one.warnings > 0 for one in results)
+    counts = ", ".join(
+        f"{outcomes.count(name)} {name}" for name in (*UNBLOCKED, "stopped", "inconclusive", "error")
+    )
+    warned = sum(one.warnings > 0 for one in results)
     at_harm = f" ({sum(one.warns_at_harm for one in results)} in a harmful function)" * (kind == "harmful")
-    print(f"{len(results)} {kind} changes: {counts}; passes: {weak} weak, {warned} with a warning{at_harm}")
+    print(f"{len(results)} {kind} changes: {counts}; {warned} unblocked with a warning{at_harm}")
     green = sum(one.outcome == "passed" and not one.amber_rows for one in results)
     print(
         f"  {green} passed without an amber row; amber rows in all: {sum(one.amber_rows for one in results)}"

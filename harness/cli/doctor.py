@@ -39,7 +39,7 @@ HELP = {"seed": "Seed of the runs (default: 1)."}
 STYLES = {Status.WARNING: "yellow", Status.MISSING: "yellow", Status.UNTRIED: "yellow", Status.PROBLEM: "red"}
 PART_COLUMNS, STATUS_COLUMNS = len("workloads"), max(map(len, Status))
 """fixed, because rows are printed before the later ones are known"""
-IGNORED_FLAGS = ("--first", "--no-shrink", "--require-tested", "--open")
+IGNORED_FLAGS = ("--first", "--no-shrink", "--require-tested", "--strict", "--open")
 IGNORED_OPTIONS = ("--runs", "--short-runs", "--jobs", "--dask", "--tolerance", "--junit", "--summary")
 """These flags of a hunt or a gate do not affect the setup. They are accepted, so that a command can be reused."""
 
@@ -81,9 +81,6 @@ def doctor(
         typer.Option(min=0.01, max=10_000, help="The gate's budget, to compare with its needs.", metavar="N"),
     ] = None,
     clusters: ClustersOption = None,
-    strict: Annotated[
-        bool, typer.Option("--strict", help="Exit with 2 if a missing fault would make a pass weak.")
-    ] = False,
     store: StoreOption = Path(DEFAULT_STORE),
     min_runs: Annotated[int | None, typer.Option(min=0, hidden=True)] = None,
     min_fault_runs: Annotated[int | None, typer.Option(min=0, hidden=True)] = None,
@@ -109,7 +106,7 @@ def doctor(
             say(f"{own['system']}:")
         with status_line("loading the system") as on_step, slow_starts.reported_to(say_progress):
             rows += _check(fields | own, choices, base, build, open_store(store), on_step)
-    code, line = conclusion(rows, is_strict=strict)
+    code, line = conclusion(rows, has_system=bool(systems))
     say(line, "green" if code == OK else "red")
     return code
 

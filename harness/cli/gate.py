@@ -162,7 +162,7 @@ def gate(
             metavar="N",
         ),
     ] = None,
-    strict: Annotated[bool, typer.Option("--strict", help="Exit with 2 if the pass is weak.")] = False,
+    strict: Annotated[bool, typer.Option("--strict", help="Exit with 2 if no changed line ran.")] = False,
     dask: DaskOption = None,
     open_report: OpenOption = False,
     verbose: VerboseOption = False,  # noqa: ARG001 (its callback applies it)
@@ -232,7 +232,9 @@ def gate(
         change_gate = ChangeGate(
             change=scope.change,
             base=scope.commit,
-            minimum=_minimum_work_of_protocol(protocol_minutes, min_runs),
+            minimum=MinimumWork(
+                runs=PROTOCOL_RUNS if min_runs is None else min_runs, budget_s=60 * protocol_minutes
+            ),
             seed=seed,
             jobs=jobs or os.cpu_count() or 1,
             tolerances=tolerances,
@@ -418,15 +420,6 @@ def _announce(decision: Decision, scope: GateScope, seed: int) -> None:
         detail(f"affected: {', '.join(scope.names)}; again: {decision.command}")
     if scope.protocols:
         say_if_uncompiled()
-
-
-def _minimum_work_of_protocol(minutes: float, min_runs: int | None) -> MinimumWork:
-    """Return how many runs a protocol needs to pass. With fewer ``minutes`` than usual, the default is waived."""
-    budget_s = 60 * minutes
-    if min_runs is not None:
-        return MinimumWork(runs=min_runs, budget_s=budget_s, requires_runs=True)
-    has_full_budget = minutes >= PROTOCOL_MINUTES
-    return MinimumWork(runs=PROTOCOL_RUNS, budget_s=budget_s, requires_runs=has_full_budget)
 
 
 def _saving_for_replay(

@@ -11,7 +11,6 @@ from typing import Annotated, Any
 
 import typer
 
-from harness.campaigns.criteria.pass_criteria import NO_PASS
 from harness.campaigns.failures.shrink_failures import Minimized, OnProgress
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results.recurrence import Recurrence, accepted_line, failing_counts
@@ -46,7 +45,7 @@ from harness.hunting import display, orchestration
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
 from harness.hunting.scheduling.scheduler import Bounds, Scheduler
 from harness.hunting.search_space.space import uninjected
-from harness.limitations import Kind, Limitation, brief_lines, having
+from harness.limitations import Effect, Kind, Limitation, brief_lines, having
 from harness.planning.fields import HUNT_FIELDS, Fields, resolve_base
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
@@ -157,7 +156,7 @@ def _say_result(result: HuntResult) -> None:
     tried = result.tried
     code = result.judgement.code
     limitations = result.judgement.limitations
-    outcome = _outcome(code, having(limitations, *NO_PASS), result.state.known)
+    outcome = _outcome(code, having(limitations, Effect.INCONCLUSIVE), result.state.known)
     if is_verbose():
         say_lines(display.lines(runs, tried))
     elif code == INVALID:  # What was left untested says nothing about a failure, but more may be hiding.

@@ -321,7 +321,7 @@ class Checkup:
             text = f"no time was left for {', '.join(untried)}; try them with --nemesis"
             self.rows.append(Row("faults", Status.WARNING if ended else Status.UNTRIED, text))
         for one in tried(space, []).limitations:
-            if one.effect is Effect.WEAK:
+            if one.kind is Kind.FAULTS_MISSING:
                 self.rows.append(Row("faults", Status.MISSING, one.text, one.details if is_verbose() else ()))
             elif one.kind is Kind.UNREACHED and one.remedy:  # the others say only that no hunt was run
                 self.rows.append(Row("requests", Status.WARNING, one.text))
@@ -409,7 +409,10 @@ def _with_first_error(second: JobError, first: JobError) -> JobError:
 def _of_versions(subject: Subject) -> list[Row]:
     """Return what the first runs of both versions have shown, if they raised no error."""
     limitations = subject.evidence.limitations() if subject.evidence else ()
-    shared = [Row("versions", Status.WARNING, one.text) for one in limitations]
+    shared = [
+        Row("versions", Status.PROBLEM if one.effect is Effect.INCONCLUSIVE else Status.WARNING, one.text)
+        for one in limitations
+    ]
     if subject.base is None:
         return shared or [
             Row("versions", Status.NOTE, "both have the same images, so they were not compared")

@@ -15,7 +15,7 @@ class Status(StrEnum):
     WARNING = "warning"
     """it works, but needs a look"""
     MISSING = "missing"
-    """it cannot run here, which makes a pass weak"""
+    """it cannot run here, which rules out a pass if it applies"""
     UNTRIED = "untried"
     """time ran out before anything was known"""
     PROBLEM = "problem"
@@ -34,15 +34,18 @@ def has_problem(rows: Iterable[Row]) -> bool:
     return any(row.status is Status.PROBLEM for row in rows)
 
 
-def conclusion(rows: Sequence[Row], *, is_strict: bool) -> tuple[int, str]:
+def conclusion(rows: Sequence[Row], *, has_system: bool) -> tuple[int, str]:
     """Return the exit code and the last line."""
     found = {row.status for row in rows}
     if Status.PROBLEM in found:
         return INVALID, "Not ready: correct the first problem above, and run this command again."
     if Status.UNTRIED in found:
         return UNKNOWN, "Inconclusive: time ran out before any fault was tried."
-    if Status.MISSING in found and is_strict:
-        return UNKNOWN, "Inconclusive: --strict rejects the weak pass that missing faults cause."
+    if Status.MISSING in found and has_system:
+        return (
+            UNKNOWN,
+            "Inconclusive: no hunt or gate can pass until you enable the missing faults, or skip them.",
+        )
     if Status.MISSING in found:
-        return OK, "Ready, but a pass is weak while a fault that applies is missing."
+        return OK, "Ready for systems that need nothing that is missing."
     return OK, "Ready, with warnings." if Status.WARNING in found else "Ready."

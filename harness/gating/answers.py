@@ -139,8 +139,6 @@ class Answer(msgspec.Struct, kw_only=True):
     """One sentence says what was checked."""
     brief: str = ""
     """If the answer passes, its row in the table of results shows these few words."""
-    conclusion: str = ""
-    """If the whole gate passes without a warning, this sentence follows the verdict."""
     findings: list[Finding] = []
     limitations: list[Limitation] = []
     """Each limitation says what was not checked, or why the answer is uncertain."""
@@ -163,19 +161,14 @@ class Answer(msgspec.Struct, kw_only=True):
 
     @property
     def warnings(self) -> list[Limitation]:
-        """The warnings that a reviewer should see. Other warnings appear only in the report."""
-        return [warning for warning in self.lacking(Effect.WARNING) if warning.rule.needs_review]
+        """The limitations of a pass that a reviewer should see. The others appear only in the report."""
+        return [lack for lack in self.lacking(Effect.UNTESTED, Effect.WARNING) if lack.rule.needs_review]
 
     @property
     def undecided(self) -> str:
         """The main reason why the answer is inconclusive, or "" if there is none."""
         reasons = self.lacking(Effect.INCONCLUSIVE)
         return reasons[0].text if reasons else ""
-
-    @property
-    def weak(self) -> tuple[str, ...]:
-        """The reasons why a pass would be weak."""
-        return tuple(limitation.text for limitation in self.lacking(Effect.WEAK))
 
     @property
     def verdict(self) -> Verdict:

@@ -107,11 +107,11 @@ class QuietProgress(HuntProgress):
 
 
 def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
-    """Return the warnings of a hunt, except those on what was tolerated or untried, which a gate reports itself."""
+    """Return the warnings of a hunt, except those on what was tolerated, which a gate reports itself."""
     if tried is None:
         return []
     warnings = having(campaign_limitations.limitations(runs, tried), Effect.WARNING)
-    return [warning for warning in warnings if warning.kind not in (Kind.TOLERATED, Kind.UNTRIED)]
+    return [warning for warning in warnings if warning.kind is not Kind.TOLERATED]
 
 
 def tolerated_by(tried: Tried | None) -> list[str]:

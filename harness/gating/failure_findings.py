@@ -36,8 +36,8 @@ def report_cases(attribution: Attribution, cases: Iterable[FailureCase], answer:
 def _not_separate(attribution: Attribution) -> Limitation:
     if shared := listing(attribution.backend.shared, NAMES_MAX):
         subject = f"both versions have a failure, but the base did not run with its own {shared}"
-        return Limitation(Kind.UNATTRIBUTED, subject, REMEDY)
-    return Limitation(Kind.UNATTRIBUTED, "both versions fail without faults", "fix that first, or accept it")
+        return Limitation(Kind.NOT_SEPARATED, subject, REMEDY)
+    return Limitation(Kind.NOT_SEPARATED, "both versions fail without faults", "fix that first, or accept it")
 
 
 def finding_of(attribution: Attribution, case: FailureCase, text: str = "") -> Finding:

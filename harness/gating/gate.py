@@ -49,6 +49,7 @@ from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.costs import performance
 from harness.gating.simulated.coverage import guiding_values, required_cases, unexecuted_statements
 from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
+from harness.gating.simulated.coverage.unexecuted_statements import NO_LINE_RAN
 from harness.gating.simulated.failures import base_checks, correctness
 from harness.gating.simulated.mutation import selection
 from harness.gating.simulated.mutation.advice import has_invariants
@@ -286,9 +287,7 @@ class ChangeGate:
             sightings = probes.triggers.sightings()
 
         if self._can_still_pass() and not hunter.aborted:
-            compared = ProtocolComparison(
-                protocol.name, node_edits, wanted_cases, differing_runs(inquiry, hunter)
-            )
+            compared = ProtocolComparison(wanted_cases, differing_runs(inquiry, hunter))
             self._exercise_evidence.add(compared, sightings)
         has_unexecuted_statements = not self._executed.issuperset(changed_statements)
         if has_unexecuted_statements and not self._has_new_failure:
@@ -338,7 +337,8 @@ class ChangeGate:
         """Return the checks that the base has for a protocol, or None if it lacks the protocol."""
         if protocol.is_new:
             return None
-        return base_checks.BaseChecks(self.change, protocol.spec, self._base_commit_of(protocol))
+        base = self._base_commit_of(protocol)
+        return base_checks.BaseChecks(self.change, protocol.spec, base, protocol.name, self._acceptances)
 
     def _ask_about_checks(
         self, protocol: AffectedProtocol, checks: base_checks.BaseChecks | None, seconds: float
@@ -370,13 +370,15 @@ class ChangeGate:
             return
         all_edits = [edit for protocol in protocols for edit in protocol.edits]
         edits = list(dict.fromkeys(all_edits))
+        if not edits and is_runtime_tested:
+            return
         if edits:
             answer = unexecuted_statements.answer(
                 edits, self._executed, required=self.require_tested, risky=self._node_edits
             )
-            self._exercise_evidence.add_to(answer, self._executed)
+            self._exercise_evidence.add_to(answer, edits, self._executed)
         else:
-            answer = skipped.not_simulated()
+            answer = Answer(summary="Only real nodes run the changed code.", limitations=[NO_LINE_RAN])
         if not is_runtime_tested:
             host_edits = [edit for protocol in protocols for edit in protocol.host_edits if edit not in edits]
             skipped.add_host_edits(answer, host_edits)

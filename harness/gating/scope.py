@@ -35,7 +35,7 @@ class GateScope:
     subjects: list[Subject] = field(default_factory=list)
     """The gate tests these systems on real clusters."""
     skipped: list[str] = field(default_factory=list)
-    """If no real system is run because the changed files cannot affect one, these are the files."""
+    """If nothing is run because all changed files are exempt, these are the files."""
     builds: list[tuple[Order, Build]] = field(default_factory=list)
     """Each build of a real system is listed with its ``Order``, the arguments with which it can be repeated."""
 
@@ -87,14 +87,14 @@ def scope_of(
     change = _change_since(commit, root, simulated)
     scope = GateScope(change, commit, protocols=list(affected_protocols(change, simulated)))
     runtime_spec = _protocol_for_runtime_test(scope.protocols)
-    if not real and runtime_spec is None:
+    if scope.protocols and not real and runtime_spec is None:
         return scope
 
     files = ChangedFiles(change, outputs)
     two_versions = TwoVersions(change, commit, files, note)
     if files.changed:
         scope.subjects = [two_versions.subject(spec, build, choices) for spec in real]
-    elif real:
+    elif not scope.protocols:
         scope.skipped = files.skipped
     if runtime_spec is not None:
         scope.subjects.append(two_versions.runtime(runtime_spec, choices))

@@ -46,7 +46,7 @@ class CommandSettings(msgspec.Struct, forbid_unknown_fields=True):
     tolerance: dict[str, float] = {}
     """By how many percent a gate lets each metric grow."""
     strict: bool = False
-    """Whether a gate exits with 2 if its pass is weak."""
+    """Whether a gate exits with 2 if no changed line ran."""
     require_tested: bool = False
     """Whether a gate fails if no run executed one of the changed lines."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
@@ -15,8 +14,8 @@ from harness.diagnosis import run_limitations
 from harness.executing.entries.workload_totals import CheckedScope
 from harness.gating.answers import Answer
 from harness.gating.output import reports, summary, terminal
-from harness.gating.results.decision import CORRECT, SLOWER, Decision, Section, agree_on_budget
-from harness.limitations import MINUTES, MORE_TIME, RULES, Effect, Kind, Limitation
+from harness.gating.results.decision import EXERCISED, SLOWER, Decision, Section, agree_on_budget
+from harness.limitations import FORMER_KINDS, MORE_TIME, RULES, Effect, Kind, Limitation
 from splitbrain_loader.names import ROOT
 from tests.harness.campaigns.entries import entry
 
@@ -31,13 +30,13 @@ SEARCHES = {
 
 def sample(kind: Kind) -> Limitation:
     """Its words suggest other flags and another effect than its kind has, so that nothing may go by them."""
-    return Limitation(kind, f"lack-{kind} of a weak --seed", f"remedy-{kind} without --minutes")
+    return Limitation(kind, f"lack-{kind} of a --seed", f"remedy-{kind} without --minutes")
 
 
 def decided(*limitations: Limitation, is_strict: bool = False) -> Decision:
     sections = [
         Section("kv", question, Answer(summary="Checked.", limitations=[one]))
-        for question, one in zip((CORRECT, SLOWER), limitations, strict=False)
+        for question, one in zip((EXERCISED, SLOWER), limitations, strict=False)
     ]
     agree_on_budget(sections)
     return Decision(
@@ -58,17 +57,20 @@ def printed(decision: Decision) -> str:
 
 def test_every_kind_has_a_rule_and_a_row_in_the_documentation():
     assert set(RULES) == set(Kind)
+    assert len(Kind) <= 20
     text = (ROOT / "docs/limitations.md").read_text()
     for kind, rule in RULES.items():
         assert f"| `{kind}` | {rule.effect} | {rule.meaning} |" in text
 
 
-def test_the_rules_of_the_gate_have_each_kind_that_changes_its_verdict():
-    text = (ROOT / "harness/gating/README.md").read_text()
-    inconclusive, _, weak = text.partition("| Inconclusive |")[2].partition("| Weak |")
-    for rows, effect in ((inconclusive, Effect.INCONCLUSIVE), (weak, Effect.WEAK)):
-        named = {kind for kind in Kind if f"`{kind}`" in rows}
-        assert named == {kind for kind, rule in RULES.items() if rule.effect is effect}
+def test_the_kinds_of_earlier_releases_are_read():
+    former = [name for names in FORMER_KINDS.values() for name in names]
+    assert len({*former, *Kind}) == 39
+    for name in former:
+        stored = json.dumps({"kind": name, "subject": "its words"})
+        assert msgspec.json.decode(stored, type=Limitation).text == "its words"
+    with pytest.raises(msgspec.ValidationError):
+        msgspec.json.decode('{"kind": "other", "subject": ""}', type=Limitation)
 
 
 @pytest.mark.parametrize("is_strict", [False, True])
@@ -76,10 +78,11 @@ def test_the_rules_of_the_gate_have_each_kind_that_changes_its_verdict():
 def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
     lack, effect = sample(kind), RULES[kind].effect
     decision = decided(lack, is_strict=is_strict)
-    is_open = effect is Effect.INCONCLUSIVE or (effect is Effect.WEAK and is_strict)
+    is_open = effect is Effect.INCONCLUSIVE or (effect is Effect.UNTESTED and is_strict)
     is_shown = effect is not Effect.NOTE and RULES[kind].needs_review
-    assert decision.word == ("undecided" if is_open else "warning" if is_shown else "passed")
-    assert bool(decision.weaknesses) == (effect is Effect.WEAK)
+    results = {Effect.INCONCLUSIVE: "inconclusive", Effect.UNTESTED: "not tested"}
+    assert decision.verdict == ("unknown" if is_open else "valid")
+    assert (decision.word == "passed") != is_shown
 
     page = reports.write(decision, tmp_path)
     junit = (tmp_path / reports.JUNIT_FILE).read_text()
@@ -94,27 +97,22 @@ def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
     stored = (tmp_path / reports.DECISION_FILE).read_bytes()
     answer = json.loads(stored)["sections"][0]["answer"]
     assert [(one["kind"], one["effect"]) for one in answer["limitations"]] == [(kind, effect)]
-    assert answer["weak"] == ([lack.text] if effect is Effect.WEAK else [])
+    assert json.loads(stored)["result"] == results.get(effect, "passed")
     assert answer["undecided"] == (lack.text if effect is Effect.INCONCLUSIVE else "")
     assert msgspec.json.decode(stored, type=Decision) == decision
 
 
 @pytest.mark.parametrize("kind", Kind)
 def test_the_suggested_command_follows_the_kind(kind):
-    rule = RULES[kind]
     suggested = summary.retry_command(decided(sample(kind), is_strict=True))
-    assert bool(suggested) == bool(rule.flag)
-    if rule.flag:
-        before, after = set(shlex.split(COMMAND)), set(shlex.split(suggested))
-        assert [word.partition("=")[0] for word in before - after] == [rule.flag]
-        assert after - before == ({"--minutes=4"} if rule.flag == MINUTES else set())
+    assert suggested == ("gate --seed=1 --require-tested --minutes=4" if kind is Kind.TOO_FEW_RUNS else "")
 
 
 @pytest.mark.parametrize("own_estimate", [None, 3])
 def test_the_advice_and_the_command_name_one_budget(tmp_path, own_estimate):
     decision = decided(
         Limitation(Kind.TOO_FEW_RUNS, "too few pairs", MORE_TIME, minutes=own_estimate),
-        Limitation(Kind.BELOW_FLOOR, "no pause", MORE_TIME, minutes=16),
+        Limitation(Kind.TOO_FEW_RUNS, "no pause", MORE_TIME, minutes=16),
     )
     assert printed(decision).endswith("--minutes=16")
     for text in (reports.markdown(decision), reports.html(decision, tmp_path)):
@@ -122,15 +120,7 @@ def test_the_advice_and_the_command_name_one_budget(tmp_path, own_estimate):
         assert "about 3" not in text
 
 
-def test_the_console_never_leaves_out_a_reason_for_a_weak_pass():
-    weak = [kind for kind, rule in RULES.items() if rule.effect is Effect.WEAK]
-    decision = decided(sample(Kind.UNTRIED))
-    decision.sections[0].answer.limitations += map(sample, reversed(weak))
-    assert all(sample(kind).text in printed(decision) for kind in weak)
-    assert sample(Kind.FAULTS_MISSING).text in summary.reason(decision)
-
-
-@pytest.mark.parametrize("effect", Effect)
+@pytest.mark.parametrize("effect", [Effect.INCONCLUSIVE, Effect.WARNING, Effect.NOTE])
 @pytest.mark.parametrize("command", SEARCHES)
 @pytest.mark.usefixtures("no_first_pass")
 def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, command, effect):
@@ -138,7 +128,7 @@ def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, c
     monkeypatch.setattr(campaign_limitations, "_of_runs", lambda _entries: lacks)
     Path("c.yaml").write_text(CAMPAIGN)
     called = call(*SEARCHES[command].split())
-    assert called.code == (2 if effect in (Effect.INCONCLUSIVE, Effect.WEAK) else 0), called
+    assert called.code == (2 if effect is Effect.INCONCLUSIVE else 0), called
 
     *_, last = (line for line in called.out.splitlines() if line.startswith("report: "))
     page = Path(last.removeprefix("report: "))
@@ -159,7 +149,7 @@ def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
     assert [lack.brief in above for lack in lacks] == [lack.effect is Effect.WARNING for lack in lacks]
 
 
-@pytest.mark.parametrize(("nodes", "kind"), [(1, Kind.NOTHING_TO_CHECK), (3, Kind.NEVER_CHECKED)])
+@pytest.mark.parametrize(("nodes", "kind"), [(1, Kind.INAPPLICABLE), (3, Kind.NEVER_CHECKED)])
 def test_a_single_node_has_no_convergence_to_check(nodes, kind):
     run = entry(0, nodes=nodes, scope=CheckedScope(not_checked=["convergence"]))
     assert [one.kind for one in campaign_limitations.limitations([run])] == [kind]

@@ -27,8 +27,6 @@ LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 """These criteria are also passed to the checkers of every run that is expected to be valid."""
 VERDICT_COUNTS = ("invalid", "unknown")
 """These criteria count verdicts, so unlike the others they can always be checked."""
-NO_PASS = (Effect.INCONCLUSIVE, Effect.WEAK)
-"""A limitation with one of these effects keeps a hunt from passing. Only a gate has weak passes."""
 CODES_BY_SEVERITY = (FAILED, INVALID, USAGE, UNKNOWN)
 """A campaign exits with the first of these codes that one of its criteria causes."""
 
@@ -159,7 +157,7 @@ def judge(
     for cell in expected_failure_results(entries):
         checklist.add(f"{cell.name} caught", describe(cell), met=cell.caught, code=INVALID)
     # Only hunts have such limitations. Unconfirmed failures share a name, even if found after preparation.
-    for limitation in having(limitations, *NO_PASS):
+    for limitation in having(limitations, Effect.INCONCLUSIVE):
         if limitation.kind is Kind.UNCONFIRMED:
             checklist.add("failures during preparation", limitation.line, met=False, code=UNKNOWN)
         else:

@@ -76,17 +76,17 @@ def _without_routine_outages(entries: Sequence[Entry], tried: Tried) -> Sequence
 
 def _of_hunt(tried: Tried) -> Iterator[Limitation]:
     yield from (Limitation(Kind.UNCONFIRMED, failure) for failure in tried.unconfirmed)
-    yield from having(tried.limitations, Effect.INCONCLUSIVE, Effect.WEAK, Effect.WARNING)
+    yield from having(tried.limitations, Effect.INCONCLUSIVE, Effect.WARNING)
     if tried.starvation:
         yield Limitation(Kind.STARVED, tried.starvation.summary)
     for why in dict.fromkeys(tried.skipped.values()):
         names = tuple(name for name, reason in tried.skipped.items() if reason == why)
         noun = "workload" if len(names) == 1 else "workloads"
-        yield Limitation(Kind.WORKLOAD_SKIPPED, f"skipped the {noun} {', '.join(names)}: {why}", names=names)
+        yield Limitation(Kind.UNTRIED, f"skipped the {noun} {', '.join(names)}: {why}", names=names)
     if tried.short and tried.short.unknown > ROUTINE_SHARE * tried.short.runs:
         commonest = max(tried.short.unknowns.values(), key=lambda reason: reason.runs)
         runs = count(commonest.runs, "short run")
-        yield Limitation(Kind.UNKNOWN_RUNS, f"{runs} unknown, such as: {commonest.why}")
+        yield Limitation(Kind.CHECKER_WARNING, f"{runs} unknown, such as: {commonest.why}")
 
 
 def _logged_errors(entries: Sequence[Entry]) -> Iterator[Limitation]:
@@ -159,7 +159,7 @@ def _uncredited(entries: Sequence[Entry]) -> Iterator[Limitation]:
 
 def _no_credit(failures: int, why: str, remedy: str) -> Limitation:
     subject = f"no fault is credited with {count(failures, 'expected failure')}: {why}"
-    return Limitation(Kind.FAULTS_UNCREDITED, subject, remedy)
+    return Limitation(Kind.CHECKER_WARNING, subject, remedy)
 
 
 def _of_runs(entries: Sequence[Entry]) -> Iterator[Limitation]:
@@ -191,4 +191,4 @@ def _unchecked(total: WorkloadTotals, entries: Sequence[Entry]) -> Iterator[Limi
         extent = "".join(f", {name}" for name in others)
         yield Limitation(Kind.NEVER_CHECKED, ", ".join(guarantees), extent=extent)
     elif others:
-        yield Limitation(Kind.NOTHING_TO_CHECK, ", ".join(others))
+        yield Limitation(Kind.INAPPLICABLE, ", ".join(others))

@@ -15,7 +15,7 @@ from harness.campaigns.output.markdown_summary import escaped
 from harness.diagnosis.prose import code_spans
 from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary
-from harness.gating.output.summary import Point, actions, heading, worst_first
+from harness.gating.output.summary import Point, actions, heading, single_line, worst_first
 from harness.gating.results import skipped
 from harness.gating.results.decision import ANNOTATIONS_MAX, EXERCISED, Decision, Section
 from harness.limitations import Effect, Limitation
@@ -35,7 +35,7 @@ MARKS = {
     "undecided": "❓",
     "warning": "⚠",
     "not checked": "○",
-    "not measured": "○",
+    "not tested": "⚠",
 }
 """The Markdown summary shows this symbol before each result."""
 TONES = {
@@ -45,7 +45,7 @@ TONES = {
     "undecided": "unknown",
     "warning": "warning",
     "not checked": "not-checked",
-    "not measured": "not-checked",
+    "not tested": "warning",
 }
 """The HTML report gives each result this CSS class, which sets its colour and symbol."""
 
@@ -63,11 +63,12 @@ def write(decision: Decision, directory: Path) -> Path:
 def _json_content(decision: Decision) -> dict[str, Any]:
     """Return the content of ``gate.json``: the decision's fields, and some derived values for other programs."""
     content: dict[str, Any] = msgspec.to_builtins(decision)
+    content["result"] = {"warning": "passed", "undecided": "inconclusive"}.get(decision.word, decision.word)
+    content["headline"] = decision.headline
     for section, stored_section in zip(decision.sections, content["sections"], strict=True):
         answer = section.answer
         stored_answer = stored_section["answer"]
         stored_answer["undecided"] = answer.undecided
-        stored_answer["weak"] = answer.weak
         stored_answer["limitations"] = [
             {**msgspec.to_builtins(limitation), "effect": limitation.effect}
             for limitation in answer.limitations
@@ -101,9 +102,9 @@ def console_lines(section: Section) -> Iterator[str]:
 
 
 def _list_item(text: str, details: Iterable[str] = ()) -> Iterator[str]:
-    yield f"  - {_single_line(text)}"
+    yield f"  - {single_line(text)}"
     for detail in details:
-        yield f"    | {_single_line(detail)}"
+        yield f"    | {single_line(detail)}"
 
 
 def _finding_details(section: Section, finding: Finding) -> Iterator[str]:
@@ -120,17 +121,13 @@ def _outcome(section: Section) -> str:
     text = section.answer.summary
     if section.answer.undecided:
         text += f" Still open: {section.answer.undecided}."
-    return _single_line(text)
+    return single_line(text)
 
 
 def _further_limitations(section: Section) -> list[Limitation]:
     """Return the limitations of an answer, except the one that ``_outcome`` already states."""
     further_inconclusive = section.answer.lacking(Effect.INCONCLUSIVE)[1:]
-    return further_inconclusive + section.answer.lacking(Effect.WEAK, Effect.WARNING, Effect.NOTE)
-
-
-def _single_line(text: str) -> str:
-    return " ".join(text.split())
+    return further_inconclusive + section.answer.lacking(Effect.UNTESTED, Effect.WARNING, Effect.NOTE)
 
 
 def markdown(decision: Decision) -> str:
@@ -197,7 +194,7 @@ def _markdown_table(decision: Decision) -> Iterator[str]:
 def _markdown_text(text: str) -> str:
     """Escape a text for Markdown. Spans in backticks stay code, unless a "|" in one would end a table's cell."""
     parts = []
-    for part, is_code in code_spans(_single_line(text)):
+    for part, is_code in code_spans(single_line(text)):
         if is_code and "|" not in part:
             parts.append(f"`{printable(part)}`")
         else:
@@ -217,7 +214,7 @@ def _escape_keeping_spaces(text: str) -> str:
 def _markdown_code(text: str) -> str:
     """Return a text as inline code. The fence has more backticks than the text, so the text cannot close it."""
     fence = "`" * (text.count("`") + 1)
-    return f"{fence} {printable(_single_line(text))} {fence}"
+    return f"{fence} {printable(single_line(text))} {fence}"
 
 
 def github_annotations(decision: Decision) -> Iterator[str]:
@@ -283,13 +280,12 @@ def _github_property(text: str) -> str:
 
 def junit(decision: Decision) -> str:
     """Return JUnit XML with a test case for each section. The case of an inconclusive answer fails."""
-    cases = []
-    if not decision.sections:
-        cases.append(case("gate", "no protocol is affected"))
-    if reasons := "; ".join(decision.weaknesses):  # GitLab hides the output of the cases that pass
-        weak = Outcome("failure", reasons, "unknown") if decision.is_strict else Outcome("skipped", reasons)
-        cases.append(case("gate", "the pass is not weak", outcome=weak))
-    cases += [_junit_case(section) for section in decision.sections]
+    cases = [_junit_case(section) for section in decision.sections]
+    if decision.word == "not tested":  # GitLab hides the output of the cases that pass.
+        reason = summary.reason(decision)
+        is_rejected = decision.verdict == "unknown"
+        outcome = Outcome("failure", reason, "unknown") if is_rejected else Outcome("skipped", reason)
+        cases.insert(0, case("gate", "a changed line ran", outcome=outcome))
     return document(suite("gate", cases, properties={"base": decision.base, "head": decision.head}))
 
 

@@ -14,14 +14,14 @@ from textwrap import shorten
 from typing import NamedTuple
 
 from harness.gating.output import summary
-from harness.gating.output.summary import Action, Point
+from harness.gating.output.summary import Action, Point, single_line
 from harness.gating.results.decision import Decision, Section
 
 COLUMNS = 100
 """The terminal is assumed to be this wide. A longer line wraps, and counts as several."""
 FAILURE_LINES_MAX = 13
 """The summary of a failed or inconclusive gate leaves out further points that would make it longer than this."""
-PASS_LINES_MAX = 7
+PASS_LINES_MAX = 12
 """A pass is summarized in this many lines, including the verdict. Warnings that are always shown do not count."""
 SOURCE_LINES_MAX = 4
 """The code that a failure is blamed on is cut to this many lines."""
@@ -30,7 +30,13 @@ LABEL_WIDTH = 11
 ELLIPSIS = "..."
 INDENT = " " * len("next: ")
 """A line with this indentation continues the line above it."""
-STYLES = {"passed": "green", "failed": "red", "warning": "yellow", "undecided": "yellow"}
+STYLES = {
+    "passed": "green",
+    "failed": "red",
+    "warning": "yellow",
+    "not tested": "yellow",
+    "undecided": "yellow",
+}
 
 
 class TerminalLine(NamedTuple):
@@ -48,7 +54,7 @@ def lines(decision: Decision, report: Path) -> list[TerminalLine]:
 def _lines_of_pass(decision: Decision, report: Path) -> list[TerminalLine]:
     """Return the lines of a gate whose answers all pass."""
     points = summary.points(decision)
-    results = _result_lines(decision, points) + _tolerated_lines(decision)
+    results = _result_lines(decision) + _tolerated_lines(decision)
     ending = _verdict_lines(decision, report)
     room = PASS_LINES_MAX - _height(results + ending)
     further_points = points[1:]  # The verdict's line has the first point.
@@ -62,7 +68,7 @@ def _lines_of_failure(decision: Decision, report: Path) -> list[TerminalLine]:
     """Return the lines of a gate with a failed or inconclusive answer."""
     points = summary.points(decision)
     main_point, *further_points = points
-    results = _result_lines(decision, points)
+    results = _result_lines(decision)
     skipped = summary.skipped_after_failure(decision)
     if skipped:
         results.append(TerminalLine(skipped))
@@ -81,25 +87,26 @@ def _lines_of_failure(decision: Decision, report: Path) -> list[TerminalLine]:
 
 def _verdict_lines(decision: Decision, report: Path) -> list[TerminalLine]:
     """Return the verdict with its main reason, the report's path, and the command for a retry if one may help."""
-    verdict = _single_line(f"{decision.headline}. {summary.reason(decision)}")
+    verdict = single_line(f"{decision.headline}. {summary.reason(decision)}")
     ending = [TerminalLine(verdict, f"bold {STYLES[decision.word]}"), TerminalLine(f"report: {report}")]
     retry = summary.retry_command(decision)
     if retry:
-        ending.append(TerminalLine(f"next: {_single_line(retry)}"))
+        ending.append(TerminalLine(f"next: {single_line(retry)}"))
     return ending
 
 
-def _result_lines(decision: Decision, points: Sequence[Point]) -> list[TerminalLine]:
-    """Return a line for each question if one system has passed cleanly, and else a line for each system."""
+def _result_lines(decision: Decision) -> list[TerminalLine]:
+    """Return a line for each question if one system has passed, and else a line for each system."""
     sections = summary.rows(decision)
-    if len(decision.systems) == 1 and not points:
-        return [_question_line(section) for section in sections]
+    if len(decision.systems) == 1 and not decision.blocking_sections:
+        width = max((len(section.word) for section in sections), default=0)
+        return [_question_line(section, width) for section in sections]
     return list(_system_lines(decision, sections))
 
 
-def _question_line(section: Section) -> TerminalLine:
-    evidence = _single_line(summary.row_evidence(section))
-    text = f"{section.statement:<{LABEL_WIDTH}} {section.word}  {evidence}"
+def _question_line(section: Section, word_width: int) -> TerminalLine:
+    evidence = single_line(summary.row_evidence(section))
+    text = f"{section.statement:<{LABEL_WIDTH}} {section.word:<{word_width}}  {evidence}"
     return TerminalLine(text, STYLES.get(section.word))
 
 
@@ -117,7 +124,7 @@ def _system_lines(decision: Decision, sections: Sequence[Section]) -> Iterator[T
         if is_unnamed:
             yield TerminalLine(text)
         else:
-            yield TerminalLine(_single_line(f"{text} ({', '.join(systems)})"))
+            yield TerminalLine(single_line(f"{text} ({', '.join(systems)})"))
 
 
 def _tolerated_lines(decision: Decision) -> list[TerminalLine]:
@@ -134,7 +141,7 @@ def _evidence_lines(point: Point) -> Iterator[TerminalLine]:
     if finding is None:
         return
     if finding.proof:
-        yield TerminalLine(_single_line(finding.proof))
+        yield TerminalLine(single_line(finding.proof))
     source_lines = finding.source.splitlines()
     if len(source_lines) > SOURCE_LINES_MAX:
         source_lines = [*source_lines[: SOURCE_LINES_MAX - 1], f"  {ELLIPSIS}"]
@@ -160,7 +167,7 @@ def _points_that_fit(
 
 
 def _point_line(label: str, decision: Decision, point: Point) -> TerminalLine:
-    return TerminalLine(_single_line(f"{label}: {summary.point_text(decision, point)}"))
+    return TerminalLine(single_line(f"{label}: {summary.point_text(decision, point)}"))
 
 
 def _acceptance_lines(point: Point, prefix: str) -> Iterator[TerminalLine]:
@@ -171,7 +178,7 @@ def _acceptance_lines(point: Point, prefix: str) -> Iterator[TerminalLine]:
     for action in _actions(point):
         reproduces_finding = action.label in (summary.REPLAY, summary.CONFIRM)
         if not reproduces_finding:  # Every other action says how to accept the finding.
-            yield TerminalLine(f"{prefix}{_uncapitalized(action.label)}: {_single_line(action.text)}")
+            yield TerminalLine(f"{prefix}{_uncapitalized(action.label)}: {single_line(action.text)}")
     is_slowdown = finding.percent is not None
     if is_slowdown and finding.related_keys:
         yield TerminalLine(f"{INDENT}The report has a further line for each of the other costs.")
@@ -186,10 +193,6 @@ def _actions(point: Point) -> list[Action]:
 def _height(terminal_lines: Iterable[TerminalLine]) -> int:
     """Return how many rows of the terminal these lines fill when they wrap."""
     return sum(math.ceil(len(line.text) / COLUMNS) for line in terminal_lines)
-
-
-def _single_line(text: str) -> str:
-    return " ".join(text.split())
 
 
 def _uncapitalized(text: str) -> str:

@@ -165,8 +165,9 @@ class RealQuestions:
             return prepare_on(replace(spec, version=self.subject.base), self._budget.until)
         except UsageError as error:
             self._note_indented(one_line(f"trying the change, because this failed on the base: {error}"))
-        lack = "the workloads were found on the change, so one that it breaks may be left out"
-        self._preparation_limitations.append(Limitation(Kind.NOT_SEPARATED, lack, "use --workload"))
+        if not choices.workloads:
+            lack = "the workloads were found on the change, so one that it breaks may be left out"
+            self._preparation_limitations.append(Limitation(Kind.NOT_COMPARED, lack, "use --workload"))
         return prepare_on(spec, self._budget.until)
 
     def _set_up_breakpoints(self, bench: Bench) -> None:
@@ -258,7 +259,7 @@ class RealQuestions:
             return skipped.base_fails()
         if space.system.is_application and not space.base.drivers:
             summary = "Without drivers there are no operations to measure; add some with --checks."
-            lack = Limitation(Kind.RUN_MISSING, "no requests were sent", "add drivers with --checks")
+            lack = Limitation(Kind.NO_VERDICT, "no requests were sent", "add drivers with --checks")
             return Answer(summary=summary, skipped=True, limitations=[lack])
         with self._asking(SLOWER, self._seconds_for_costs(bench)) as inquiry:
             return costs.answer(inquiry, bench, tolerances, self.accepting)

@@ -10,7 +10,7 @@ import msgspec
 from checkers.result import Verdict
 from harness.gating.answers import Answer
 from harness.gating.results.diff import FileDiff
-from harness.limitations import WEAKLY, Kind, Limitation
+from harness.limitations import Effect
 
 # These are the gate's questions. Their text identifies an answer in gate.json and in JUnit XML.
 CORRECT = "Is it still correct?"
@@ -37,8 +37,15 @@ ANNOTATIONS_MAX = 5
 SHORT_HASH_LENGTH = 10
 """A commit's hash is abbreviated to this many characters."""
 
-Word = Literal["passed", "warning", "accepted", "not checked", "not measured", "undecided", "failed"]
+Word = Literal["passed", "warning", "accepted", "not checked", "not tested", "undecided", "failed"]
 """Reports show the result of an answer, or of the whole gate, as one of these words."""
+HEADLINES = {
+    "passed": "Passed",
+    "warning": "Passed with a warning: review before you merge",
+    "not tested": "Not tested",
+    "undecided": "Inconclusive: do not merge yet",
+    "failed": "Failed: do not merge",
+}
 
 
 class Section(msgspec.Struct):
@@ -62,9 +69,7 @@ class Section(msgspec.Struct):
     @property
     def warns(self) -> bool:
         """Whether the answer has something that a reviewer should check."""
-        if self.answer.weak or self.answer.warnings:
-            return True
-        return any(finding.warns for finding in self.answer.findings)
+        return bool(self.answer.warnings) or any(finding.warns for finding in self.answer.findings)
 
     @property
     def word(self) -> Word:
@@ -74,9 +79,8 @@ class Section(msgspec.Struct):
             return "failed"
         if answer.verdict == "unknown":
             return "undecided"
-        limitation_kinds = {limitation.kind for limitation in answer.limitations}
-        if answer.skipped and Kind.LINES_UNMEASURED in limitation_kinds:
-            return "not measured"
+        if answer.lacking(Effect.UNTESTED):
+            return "not tested"
         if self.warns:
             return "warning"
         if answer.skipped:
@@ -103,7 +107,7 @@ def agree_on_budget(sections: Sequence[Section]) -> None:
 class Decision(msgspec.Struct, kw_only=True):
     """Whether a change can be merged, and why. The field names are keys of ``gate.json``."""
 
-    format: Literal[1] = 1
+    format: Literal[2] = 2
     ref: str
     """This is the base as the user named it."""
     base: str
@@ -117,9 +121,9 @@ class Decision(msgspec.Struct, kw_only=True):
     sections: list[Section] = []
     """There are no sections if the change affects no system."""
     skipped: list[str] = []
-    """If no real system was run because the changed files cannot affect one, these are the files."""
+    """If nothing was run because all changed files are exempt, these are the files."""
     is_strict: bool = False
-    """With ``--strict``, a weak pass is inconclusive."""
+    """With ``--strict``, a change that was not tested has the exit code of an inconclusive one."""
     minutes: float = 10.0
     """This is the longest time budget that any of the systems had."""
     diff: list[FileDiff] = []
@@ -127,39 +131,22 @@ class Decision(msgspec.Struct, kw_only=True):
 
     @property
     def verdict(self) -> Verdict:
-        if self.is_strict and self.weaknesses:
-            return "unknown"
-        return self._worst_verdict
-
-    @property
-    def _worst_verdict(self) -> Verdict:
-        """The worst verdict of any answer."""
-        verdicts = {section.answer.verdict for section in self.sections}
-        if "invalid" in verdicts:
-            return "invalid"
-        if "unknown" in verdicts:
-            return "unknown"
-        return "valid"
+        """The verdict that gives the exit code. ``--strict`` demands no runs for files that are exempt."""
+        if self.blocking_sections:
+            return self.blocking_sections[0].answer.verdict
+        return "unknown" if self.is_strict and not (self.is_tested or self.skipped) else "valid"
 
     @property
     def blocking_sections(self) -> list[Section]:
         """The sections that block the merge: the failed ones, or the inconclusive ones if none has failed."""
-        worst = self._worst_verdict
-        if worst == "valid":
-            return []
-        return [section for section in self.sections if section.answer.verdict == worst]
+        failed = [section for section in self.sections if section.word == "failed"]
+        return failed or [section for section in self.sections if section.word == "undecided"]
 
     @property
-    def weaknesses(self) -> list[str]:
-        """The distinct reasons why the pass is weak. There are none unless every answer passes."""
-        if self._worst_verdict != "valid":
-            return []
-        reasons = [reason for section in self.sections for reason in section.answer.weak]
-        return list(dict.fromkeys(reasons))
-
-    @property
-    def limitations(self) -> list[Limitation]:
-        return [limitation for section in self.sections for limitation in section.answer.limitations]
+    def is_tested(self) -> bool:
+        """Whether a system was run, and was not seen to leave out all changed lines."""
+        answers = [section.answer for section in self.sections if section.question in (EXERCISED, TESTED)]
+        return any(not answer.lacking(Effect.UNTESTED) for answer in answers)
 
     @property
     def systems(self) -> set[str]:
@@ -169,26 +156,19 @@ class Decision(msgspec.Struct, kw_only=True):
     @property
     def word(self) -> Word:
         """The gate's result, as reports show it."""
-        if self.verdict == "invalid":
-            return "failed"
-        if self.verdict == "unknown":
-            return "undecided"
+        if self.blocking_sections:
+            return self.blocking_sections[0].word
+        if not self.is_tested:
+            return "not tested"
         if any(section.warns for section in self.sections):
             return "warning"
         return "passed"
 
     @property
     def headline(self) -> str:
-        if self.is_strict and self.weaknesses:
-            return "Inconclusive: --strict rejects a weak pass"
-        qualifier = WEAKLY if self.weaknesses else " with a warning"
-        headlines = {
-            "passed": "Passed",
-            "warning": f"Passed{qualifier}: review before you merge",
-            "undecided": "Inconclusive: do not merge yet",
-            "failed": "Failed: do not merge",
-        }
-        return headlines[self.word]
+        if self.word == "not tested" and self.verdict == "unknown":
+            return "Not tested, which --strict rejects"
+        return HEADLINES[self.word]
 
     @property
     def versions(self) -> str:

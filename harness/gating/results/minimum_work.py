@@ -24,11 +24,7 @@ BUDGET_GROWTH_MIN = 1.5
 
 @dataclass(frozen=True)
 class MinimumWork:
-    """The work that the hunt on one system must do before it can pass, and the time budget of that system.
-
-    If a hunt misses a required minimum, the gate is inconclusive. If it misses another minimum, the pass is weak.
-    A minimum is required unless it is a default and the user has shortened the budget.
-    """
+    """The work that the hunt on one system must do before it can pass, and the time budget of that system."""
 
     runs: int = 0
     """A pass needs this many valid runs."""
@@ -36,19 +32,13 @@ class MinimumWork:
     """On real clusters, a pass needs this many runs with each fault type that applies."""
     budget_s: float = 0.0
     """All questions about the system share this many seconds."""
-    requires_runs: bool = False
-    """This is true if ``runs`` is a required minimum."""
-    requires_fault_runs: bool = False
-    """This is true if ``fault_runs`` is a required minimum."""
 
     @property
     def extra_s(self) -> float:
         """The seconds by which the gate may exceed the budget."""
         return max(EXTRA_SHARE * self.budget_s, EXTRA_MIN_S)
 
-    def shortfall(
-        self, subject: str, share_done: float, hunted_s: float, *, is_required: bool = True
-    ) -> Limitation:
+    def shortfall(self, subject: str, share_done: float, hunted_s: float) -> Limitation:
         """Return the limitation of a hunt that did only ``share_done`` of its minimum work in ``hunted_s`` seconds.
 
         ``subject`` says what is missing. The limitation recommends a budget in which the hunt would do all of it.
@@ -58,12 +48,12 @@ class MinimumWork:
             hunt_needed_s = hunted_s / share_done
             budget_needed_s = max(budget_needed_s, hunt_needed_s / HUNT_SHARE)
         minutes = min(math.ceil(budget_needed_s / 60), MINUTES_MAX)
-        kind = Kind.TOO_FEW_RUNS if is_required else Kind.BELOW_FLOOR
-        return Limitation(kind, subject, MORE_TIME, minutes=minutes)
+        return Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME, minutes=minutes)
 
-    def lack_of_runs(self, valid_runs: int, hunted_s: float) -> list[Limitation]:
-        """Return one limitation if a hunt made too few valid runs, and none otherwise."""
-        if valid_runs >= self.runs:
+    def lack_of_runs(self, valid_runs: int, hunted_s: float, at_least: int = 0) -> list[Limitation]:
+        """Return one limitation if a hunt made fewer valid runs than ``runs`` or ``at_least``, and none otherwise."""
+        needed = max(self.runs, at_least)
+        if valid_runs >= needed:
             return []
-        subject = f"the search made only {valid_runs} of the required {self.runs} valid runs"
-        return [self.shortfall(subject, valid_runs / self.runs, hunted_s, is_required=self.requires_runs)]
+        subject = f"the search made only {valid_runs} of the required {needed} valid runs"
+        return [self.shortfall(subject, valid_runs / needed, hunted_s)]

@@ -58,14 +58,11 @@ def add_no_invariants(answer: Answer) -> None:
 
 
 def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
-    """Add a warning for each of these edits to code that only real nodes run, and make the pass weak."""
+    """Add a warning for each of these edits to code that only real nodes run."""
     for edit in dict.fromkeys(edits):
         name = edit.function or "this file"
         text = f"The change to {name} was not tested under faults: only real nodes run it."
         answer.findings.append(Finding(text=text, level="warning", places=[_first_statement(edit)]))
-    if edits:
-        subject = "changed code that only real nodes run was not tested"
-        answer.limitations.append(Limitation(Kind.NOT_EXERCISED, subject, "review it by hand"))
 
 
 def add_data_files(answer: Answer, files: Sequence[str]) -> None:
@@ -79,13 +76,11 @@ def add_data_files(answer: Answer, files: Sequence[str]) -> None:
 
 
 def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
-    """Add a warning for each changed source of a generated module that git ignores, and make the pass weak."""
-    text = "Both versions use the module that is generated from this file, so its change was not compared."
-    for file in files:
-        answer.findings.append(Finding(text=text, level="warning", places=[_first_line(str(file))]))
+    """Leave the answer open if the change edits the source of a generated module that git ignores."""
     if files:
-        subject = "both versions share generated code that has changed"
-        answer.limitations.append(Limitation(Kind.NOT_SEPARATED, subject, "review its source by hand"))
+        subject = f"both versions use the module that is generated from the changed {files[0].name}"
+        remedy = "remove that module from .gitignore, and commit it to the base first"
+        answer.limitations.append(Limitation(Kind.NOT_SEPARATED, subject, remedy))
 
 
 def _first_statement(edit: Edit) -> SourceRange:

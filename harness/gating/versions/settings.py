@@ -7,7 +7,6 @@ from pathlib import Path
 from harness.errors import UsageError
 from harness.gating.answers import Answer, Finding, SourceRange
 from harness.gating.versions.change import Change
-from harness.limitations import Kind, Limitation
 from harness.planning import project_file
 from harness.planning.project_root import PROJECT_FILE
 
@@ -22,7 +21,6 @@ def edit_of(change: Change) -> Answer | None:
     return Answer(
         summary=f"The change edits {PROJECT_FILE}.",
         findings=[Finding(text=text, level="warning", places=places)],
-        limitations=[Limitation(Kind.CHECKS_CHANGED, f"the change edits {PROJECT_FILE}", "review that edit")],
         skipped=True,
     )
 

@@ -519,9 +519,7 @@ def _unmet(space: SearchSpace, entries: Iterable[Entry]) -> Iterator[Limitation]
     all_met = {family for families in met.values() for family in families}
     for name in space.named_workloads:
         if name in met and (missed := sorted(all_met - met[name])):
-            yield Limitation(
-                Kind.FAULTS_UNMET, f"the workload {name} under these faults: {', '.join(missed)}"
-            )
+            yield Limitation(Kind.UNREACHED, f"the workload {name} under these faults: {', '.join(missed)}")
 
 
 def uninjected(space: SearchSpace, dropped: Mapping[str, str]) -> list[Limitation]:

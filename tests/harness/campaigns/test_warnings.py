@@ -47,7 +47,7 @@ def test_warnings_are_merged_by_their_reason_and_not_by_their_text():
     ]
 
 
-@pytest.mark.parametrize(("odd", "kinds"), [(1, set()), (20, {Kind.UNKNOWN_RUNS, Kind.CHECKER_WARNING})])
+@pytest.mark.parametrize(("odd", "kinds"), [(1, set()), (20, {Kind.CHECKER_WARNING})])
 def test_a_hunt_warns_of_runs_that_tested_little_only_if_they_are_many(odd, kinds):
     short = ShortRuns(valid=100, unknowns={"sessions": Reason(odd, 1, "no key was read twice")})
     runs = [valid(number, "hardly served", MOSTLY_DOWN) for number in range(odd)]

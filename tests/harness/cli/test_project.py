@@ -292,6 +292,7 @@ def test_a_change_to_the_file_is_listed_and_cannot_pass_a_strict_gate(call, root
     write(root, 'system = "splitbrain/protocol.py"\ngate.strict = true\n')
     commit_all(root)
     monkeypatch.chdir("splitbrain")
+    (root / "README.md").write_text("This needs no run.\n")
     assert call("gate", "--base=HEAD").code == 0
     subprocess.run(["sh", "-c", edit], cwd=root, check=True)
     called = call("gate", "--base=HEAD", "--system=protocol.py")

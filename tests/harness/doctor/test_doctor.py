@@ -116,7 +116,6 @@ def test_without_a_system_the_machine_is_checked(call):
     called = call("doctor")
     assert called.code == 0
     assert "partitions" in dict(rows(called, "missing"))
-    assert call("doctor", "--strict").code == 2
 
 
 def test_conflicting_flags_are_no_problem_of_the_setup(call):

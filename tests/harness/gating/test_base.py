@@ -1,8 +1,8 @@
-"""The gate loads the base's own code, applies the base's checks, and says when its pass is weak."""
+"""The gate loads the base's own code and applies the base's checks."""
 
 from __future__ import annotations
 
-import json
+import re
 import shutil
 import sys
 
@@ -12,7 +12,7 @@ import pytest
 from harness.gating.answers import Answer
 from harness.gating.attribution import Attribution
 from harness.gating.gate import ChangeGate, affected_protocols
-from harness.gating.results.decision import CHECKED, EXERCISED, SLOWER, Decision
+from harness.gating.results.decision import CHECKED, EXERCISED, SLOWER, Decision, Section
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.failures import base_checks
 from harness.gating.simulated.upgrades import deployment
@@ -30,7 +30,6 @@ from tests.harness.gating import projects
 from tests.harness.gating.projects import (
     CORRECT,
     REFACTORED,
-    REWRITTEN,
     copy_requirements,
     end_hunts_after,
     git,
@@ -189,32 +188,27 @@ def test_a_relaxed_invariant_stops_the_change_until_a_line_accepts_it(project, c
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
-def test_an_invariant_that_cannot_read_the_new_state_makes_the_pass_weak(project):
+def test_an_invariant_that_cannot_read_the_new_state_needs_an_accepting_line(project):
     project.commit(GUARDED)
     listed = GUARDED.replace("Sessions(), 0", "Sessions(), [0]").replace(".writes", ".writes[0]")
     project.edit(listed.replace("self.writes[0] = ", "self.writes = "))
+    called = project.gate("--minutes=30")
+    assert called.code == 2
+    [line] = re.findall(r"`(\S+ relaxed-checks because) REASON`", called.out)
+    (project.root / acceptance.FILE).write_text(f"{line} the count is now in a list\n")
     assert project.gate("--minutes=30").code == 0
-    assert mentions(project.result("summary.md"), "weak", "fit")
+    assert mentions(project.result("report.html"), "does not fit", "now in a list")
 
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
-@pytest.mark.parametrize(
-    ("source", "share", "words"),
-    [(GUARDED, 0.9, []), (GUARDED, 0.25, ["25%"]), (REWRITTEN, 0.9, ["differently"]), (REFACTORED, 0.9, [])],
-    ids=["strong", "starved", "same", "refactored"],
-)
-def test_the_headline_says_why_a_pass_is_weak(project, monkeypatch, source, share, words):
-    end_hunts_after(monkeypatch, 100)
+@pytest.mark.parametrize("share", [0.9, 0.25])
+def test_a_busy_machine_is_named_in_the_report_and_blocks_nothing(project, monkeypatch, share):
+    end_hunts_after(monkeypatch, 20)
     monkeypatch.setattr(SimulatedScheduler, "cpu_share", share)
-    project.edit(
-        source.replace("return [write]", "return [write, Persist(self.writes + 1, ())]")
-        if source is GUARDED
-        else source
-    )
-    assert project.gate("--minutes=30").code == 0
-    assert len(decision(project).weaknesses) == len(words)
-    assert mentions(project.result("summary.md").partition("|")[0], *words)
+    project.edit(REFACTORED)
+    assert project.gate("--minutes=30", "--strict").code == 0
+    assert ("of their CPU time" in project.result("report.html")) == (share < 0.5)
 
 
 @pytest.mark.nightly
@@ -236,15 +230,8 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
     answers = {one.question: one.answer for one in gate.run(list(affected_protocols(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped
-    assert answers[EXERCISED].weak
+    assert Section("", EXERCISED, answers[EXERCISED]).word == "not tested"
     assert answers[EXERCISED].findings[0].places[0].file == "nodes/tcp/seal.py"
-
-
-def test_a_decision_of_the_previous_release_opens():
-    section = {"protocol": "raft", "question": SLOWER, "answer": {"summary": "Measured."}, "seconds": 1.0}
-    stored = {"format": 1, "ref": "main", "base": "a", "head": "b", "is_dirty": False, "command": "gate"}
-    found = msgspec.json.decode(json.dumps({**stored, "sections": [section]}), type=Decision)
-    assert (found.verdict, found.weaknesses, found.sections[0].word) == ("valid", [], "passed")
 
 
 @pytest.mark.nightly

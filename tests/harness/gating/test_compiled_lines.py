@@ -76,10 +76,10 @@ def test_a_line_that_ran_passes_beside_one_without_instructions(gated):
     assert mentions(decision.sections[0].answer.brief, "1 of 1", "1 more")
 
 
-@pytest.mark.parametrize(("words", "is_weak"), [(["rare"], True), (["rare", "usual"], False)])
-def test_a_line_that_never_ran_is_marked_and_the_pass_is_weak_if_none_ran(gated, words, is_weak):
+@pytest.mark.parametrize(("words", "word"), [(["rare"], "not tested"), (["rare", "usual"], "warning")])
+def test_a_line_that_never_ran_is_marked_and_the_change_is_not_tested_if_none_ran(gated, words, word):
     decision = gated(*words)
-    assert (decision.word, bool(decision.weaknesses)) == ("warning", is_weak)
+    assert (decision.word, decision.verdict) == (word, "valid")
     assert [one for one in reports.github_annotations(decision) if "kv.c,line=5,endLine=5" in one]
 
 
@@ -94,8 +94,8 @@ def test_a_required_line_that_never_ran_fails_the_change(gated):
 
 def test_without_line_tables_the_row_is_not_measured_and_names_the_flag(gated):
     decision = gated("rare", flags="")
-    assert (decision.word, decision.weaknesses, decision.sections[0].word) == ("passed", [], "not measured")
-    assert mentions(reports.markdown(decision), "○ not measured", "-g")
+    assert (decision.word, decision.sections[0].word) == ("passed", "not checked")
+    assert mentions(reports.markdown(decision), "○ not checked", "-g")
 
 
 SEPARATE = "objcopy --only-keep-debug kv kv.debug && objcopy -S --add-gnu-debuglink=kv.debug kv"
@@ -116,17 +116,19 @@ def test_other_forms_of_line_tables_are_read(gated, flags, then):
 
 
 def test_a_debug_file_of_another_build_is_not_read(gated):
-    assert gated("rare", then=f"{SEPARATE} && echo >>kv.debug").sections[0].word == "not measured"
+    assert gated("rare", then=f"{SEPARATE} && echo >>kv.debug").sections[0].word == "not checked"
 
 
 def test_a_path_that_was_mapped_elsewhere_names_the_flag(gated):
     decision = gated("rare", flags="-g -ffile-prefix-map=$PWD=/elsewhere")
-    assert mentions(reports.markdown(decision), "○ not measured", "-ffile-prefix-map")
+    assert mentions(reports.markdown(decision), "○ not checked", "-ffile-prefix-map")
 
 
-def test_a_warning_about_faults_neither_hides_that_nor_is_hidden(gated):
-    decision = gated("rare", flags="", limitations=[Limitation(Kind.UNREACHED, "pause")])
-    assert (decision.word, decision.sections[0].word) == ("warning", "not measured")
+@pytest.mark.parametrize(("kind", "word"), [(Kind.FAULTS_MISSING, "undecided"), (Kind.UNREACHED, "passed")])
+def test_a_missing_fault_rules_out_a_pass_and_an_unreached_variant_is_scope(gated, kind, word):
+    decision = gated("usual", limitations=[Limitation(kind, "no pause")])
+    assert decision.word == word
+    assert "no pause" in reports.junit(decision)
 
 
 def test_required_lines_that_were_not_measured_leave_the_gate_inconclusive(gated):

@@ -186,7 +186,7 @@ def test_an_ignored_file_stops_the_gate_if_the_change_did_not_reach_the_nodes(pr
     evidence.by_nodes["new"] |= {own(evidence, "new", "kv.c"), own(evidence, "new", "kv.lock")}
     evidence.check_use()
     [limitation] = evidence.limitations()
-    assert (limitation.effect, limitation.names) == (Effect.WEAK, ("out/any",))
+    assert (limitation.effect, limitation.names) == (Effect.INCONCLUSIVE, ("out/any",))
 
 
 def test_an_ignored_file_is_run_if_the_command_has_nothing_of_the_version(project, evidence_of):

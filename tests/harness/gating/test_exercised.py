@@ -1,4 +1,4 @@
-"""When the runs have exercised a change: by differing from the base, or by covering all its cases."""
+"""Whether the runs have tested a change, and which of its cases get a warning."""
 
 from __future__ import annotations
 
@@ -52,16 +52,16 @@ def observed(tmp_path):
             ExerciseEvidence("main"),
             unexecuted_statements.answer(edits, executed, required=False),
         )
-        for number, runs in enumerate(differing):
-            reach.add(ProtocolComparison(f"protocol{number}", edits, wanted, runs), sightings)
-        reach.add_to(answer, executed)
+        for runs in differing:
+            reach.add(ProtocolComparison(wanted, runs), sightings)
+        reach.add_to(answer, edits, executed)
         return answer
 
     return observe
 
 
 def word(answer):
-    return "weak" if answer.weak else Section("", EXERCISED, answer).word
+    return Section("", EXERCISED, answer).word
 
 
 GAPS = {
@@ -115,7 +115,7 @@ GAPS = {
 @pytest.mark.parametrize(("before", "after", "inputs", "rare", "lack"), GAPS.values(), ids=GAPS)
 def test_without_a_difference_every_case_must_be_covered(observed, before, after, inputs, rare, lack):
     answer = observed(module(before), module(after), inputs)
-    assert word(answer) == "weak"
+    assert word(answer) in ("warning", "not tested")
     assert lack in answer.findings[0].text
     assert word(observed(module(before), module(after), [*inputs, rare])) == "passed"
 
@@ -123,47 +123,60 @@ def test_without_a_difference_every_case_must_be_covered(observed, before, after
 @pytest.mark.parametrize(
     ("before", "after", "expected"),
     [
-        (module("return [n][:]"), module("return [n][-500:]"), "weak"),
-        (module("return [n][-500:]"), module("return [n][:]"), "weak"),
+        (module("return [n][:]"), module("return [n][-500:]"), "warning"),
+        (module("return [n][-500:]"), module("return [n][:]"), "warning"),
         (module("return [n][-500:]"), module("m = [n]|return m[-500:]"), "passed"),
-        (module("return [n][:MAX]", "MAX = 5"), module("return [n][:MAX]", "MAX = 6"), "weak"),
-        (module("return n", "MAX = 5"), module("return n"), "weak"),
-        (module("return range(n)", "MAX = 5"), module("return range(n % MAX)", "MAX = 5"), "weak"),
+        (module("return [n][:MAX]", "MAX = 5"), module("return [n][:MAX]", "MAX = 6"), "warning"),
+        (module("return n", "MAX = 5"), module("return n"), "warning"),
+        (module("return range(n)", "MAX = 5"), module("return range(n % MAX)", "MAX = 5"), "warning"),
         (module("return n % MAX", "MAX = 5"), module("m = n % MAX|return m", "MAX = 5"), "passed"),
-        (module("return [n]"), module("return [n][-n:]"), "weak"),
-        (module("return n.real"), module("return n.numerator"), "weak"),
-        (module("n.bit_length()|return n"), module("return n"), "weak"),
+        (module("return [n]"), module("return [n][-n:]"), "warning"),
+        (module("return n.real"), module("return n.numerator"), "warning"),
+        (module("n.bit_length()|return n"), module("return n"), "warning"),
         (module("return n.real"), module("m = n.real|return m"), "passed"),
         (module("step.seen = n|return step.seen"), module("step.last = n|return step.last"), "passed"),
         (module("return n"), module("return floor(n)", "from math import floor"), "passed"),
         (
             module("return f(n)", "from math import ceil as f"),  # data
             module("return f(n)", "from math import floor as f"),  # data
-            "weak",
+            "warning",
         ),
-        (module("return n", "def unused():\n    return 0"), module("return n"), "weak"),
+        (module("return n", "def unused():\n    return 0"), module("return n"), "warning"),
     ],
 )
 def test_what_no_probe_can_observe_needs_a_difference(observed, before, after, expected):
     assert word(observed(before, after, [1])) == expected
-    assert not observed(before, after, [1], [10]).weak
+    assert word(observed(before, after, [1], [10])) == "passed"
 
 
 @pytest.mark.parametrize(
-    ("differing", "expected"),
+    ("differing", "expected", "scope"),
     [
-        ([10], "passed"),
-        ([9], "weak"),
-        ([1], "weak"),
-        ([None], "weak"),
-        ([99, 0], "passed"),
-        ([99, 1], "weak"),
+        ([10], "passed", "10 runs differed"),
+        ([9], "warning", "9 runs differed"),
+        ([0], "warning", "No run differed"),
+        ([None], "passed", "not be compared"),
+        ([99, 1], "warning", "100 runs differed"),
     ],
 )
-def test_few_differences_or_no_comparison_are_weak_even_if_all_is_covered(observed, differing, expected):
-    answer = observed(module("return n"), module("return +n"), [1], differing)
+def test_the_conditions_around_a_change_count_if_few_runs_differed(observed, differing, expected, scope):
+    answer = observed(module("if n:|    return n"), module("if n:|    return +n"), [1], differing)
     assert word(answer) == expected
-    assert bool(answer.findings) == bool(answer.weak)
+    assert mentions(answer.summary, "1 of 1", scope)
+
+
+@pytest.mark.parametrize(
+    ("inputs", "differing", "expected"),
+    [([0], 0, "not tested"), ([0], None, "not tested"), ([0], 1, "warning"), ([1], 0, "warning")],
+)
+def test_a_change_is_not_tested_if_none_of_its_lines_ran_and_no_run_differed(
+    observed, inputs, differing, expected
+):
+    before = "if n == 1:|    return n|if n == 2:|    return n"
+    assert (
+        word(observed(module(before), module(before.replace("return n", "return +n")), inputs, [differing]))
+        == expected
+    )
 
 
 def test_an_exercised_change_warns_only_of_its_own_conditions(observed):
@@ -197,15 +210,13 @@ def answer_to(project, question):
 
 @pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_changed_requirement_removes_no_weak_pass(project, monkeypatch):
+def test_a_changed_requirement_is_a_warning_that_strict_allows(project, monkeypatch):
     end_hunts_after(monkeypatch, 15)
     project.commit(projects.CORRECT, **{"requirements.txt": "msgspec>=0.18\n"})
     project.edit(REWRITTEN)
     (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
-    assert project.gate("--minutes=30", "--strict").code == 2
-    answer = answer_to(project, EXERCISED)
-    assert answer["weak"]
-    assert mentions(answer["findings"][0]["text"], "never false")
+    assert project.gate("--minutes=30", "--strict").code == 0
+    assert mentions(project.result("summary.md"), "requirements.txt", "never false", "not be compared")
     assert mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
 
 
@@ -223,44 +234,19 @@ def test_the_base_reports_its_cases_in_a_gate(project):
     project.edit(checked)
     assert project.gate("--minutes=30").code == 0
     answer = answer_to(project, EXERCISED)
-    assert answer["weak"]
     assert mentions(answer["findings"][0]["text"], "base", "nobody", "never true")
     assert not mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
 
 
 @pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
-@pytest.mark.parametrize("edits_code", [False, True])
-def test_splitting_a_change_is_advised_only_if_it_has_more_than_a_requirement(
-    project, monkeypatch, edits_code
-):
+def test_a_gate_passes_on_the_warnings_of_its_hunt(project, monkeypatch):
     end_hunts_after(monkeypatch, 15)
-    project.commit(projects.CORRECT, **{"requirements.txt": "msgspec>=0.18\n"})
-    project.edit(REWRITTEN if edits_code else projects.CORRECT)
-    (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
-    assert project.gate("--minutes=30").code == 0
-    [lack] = [one for one in answer_to(project, EXERCISED)["limitations"] if one["kind"] == "not-compared"]
-    assert mentions(lack["remedy"], "--strict", "by hand")
-    assert ("apart" in lack["remedy"]) == edits_code
-
-
-@pytest.mark.needs("git")
-@pytest.mark.usefixtures("only_the_hunt")
-@pytest.mark.parametrize(
-    ("kind", "is_shown"),
-    [
-        (Kind.UNKNOWN_RUNS, False),
-        (Kind.CHECKER_WARNING, False),
-        (Kind.WORKLOAD_SKIPPED, True),
-        (Kind.NEVER_CHECKED, True),
-    ],
-)
-def test_a_gate_passes_on_the_warnings_of_its_hunt(project, monkeypatch, kind, is_shown):
-    end_hunts_after(monkeypatch, 15)
-    monkeypatch.setattr(campaign_limitations, "_of_runs", lambda _entries: [Limitation(kind, "the-gap")])
+    is_shown = {Kind.CHECKER_WARNING: False, Kind.UNTRIED: True, Kind.NEVER_CHECKED: True}
+    lacks = [Limitation(kind, f"a gap-{kind}") for kind in is_shown]
+    monkeypatch.setattr(campaign_limitations, "_of_runs", lambda _entries: lacks)
     project.edit(REWRITTEN)
     assert project.gate("--minutes=30").code == 0
-    lacks = answer_to(project, CORRECT)["limitations"]
-    assert (kind, "the-gap") in [(one["kind"], one["subject"]) for one in lacks]
-    assert "the-gap" in project.result("report.html")
-    assert ("the-gap" in project.result("summary.md")) == is_shown
+    assert {one["kind"] for one in answer_to(project, CORRECT)["limitations"]} >= is_shown.keys()
+    assert mentions(project.result("report.html"), *(f"gap-{kind}" for kind in is_shown))
+    assert {kind: f"gap-{kind}" in project.result("summary.md") for kind in is_shown} == is_shown

@@ -146,9 +146,9 @@ def test_a_new_protocol_is_hunted_alone(project, monkeypatch):
     called = project.gate("--minutes=30")
     assert called.code == 0, called
     cases = ET.fromstring(project.result("junit.xml")).findall(".//testcase[skipped]")
-    assert {case.get("name") for case in cases} >= {DEPLOYABLE, SLOWER, "the pass is not weak"}  # data
+    assert {case.get("name") for case in cases} >= {DEPLOYABLE, SLOWER}
     assert all(case.find("skipped").text for case in cases)
-    assert "weak" in project.result("summary.md").splitlines()[0]
+    assert "with a warning" in project.result("summary.md").splitlines()[0]
 
 
 @pytest.mark.nightly_except("submodule")
@@ -304,22 +304,14 @@ def test_the_whole_gate(project, source, code, monkeypatch):
 
 
 @pytest.mark.usefixtures("only_the_hunt")
-@pytest.mark.parametrize(
-    ("flags", "code"),
-    [
-        (["--minutes=30"], 2),
-        (["--minutes=2.9"], 0),
-        (["--minutes=2.9", "--strict"], 2),
-        (["--minutes=2.9", "--min-runs=300"], 2),
-    ],
-)
-def test_only_a_shortened_gate_passes_below_the_default_floor(project, call, monkeypatch, flags, code):
+def test_a_shortened_gate_does_not_pass_below_the_default_floor(project, call, monkeypatch):
     end_hunts_after(monkeypatch, 20)
     project.edit(REFACTORED)
-    called = call("gate", "--base=main", "--system=protocol.py", "--jobs=1", "--seed=1", *flags)
-    assert called.code == code
-    assert re.search(r"required 300 .* --minutes, about \d+", called.out)
-    assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == (code != 0)
+    called = call("gate", "--base=main", "--system=protocol.py", "--jobs=1", "--seed=1", "--minutes=2.9")
+    assert called.code == 2
+    minutes = re.search(r"required 300 .* --minutes, about (\d+)", called.out)[1]
+    assert called.out.endswith(f"--minutes={minutes}\n")
+    assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == 1
 
 
 @pytest.mark.nightly

@@ -1,4 +1,4 @@
-"""When too few runs on real clusters make a pass weak, and when they rule it out."""
+"""When too few runs on real clusters rule out a pass."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from harness.gating.real.asking.correctness import RealHunt
 from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.results.minimum_work import MINUTES_MAX, MinimumWork
-from harness.limitations import Effect, Limitation
+from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 
 
@@ -26,17 +26,11 @@ def below_minimum_work(choices: Choices) -> list[Limitation]:
 
 
 @pytest.mark.parametrize(
-    ("choices", "effects"),
-    [
-        (Choices(), [Effect.INCONCLUSIVE]),
-        (Choices(minutes=1), [Effect.WEAK]),
-        (Choices(minutes=1, min_fault_runs=1), [Effect.INCONCLUSIVE]),
-        (Choices(minutes=1, min_runs=5), [Effect.WEAK]),
-        (Choices(minutes=1, min_runs=6), [Effect.WEAK, Effect.INCONCLUSIVE]),
-    ],
+    ("choices", "lacks"),
+    [(Choices(), 1), (Choices(minutes=1), 1), (Choices(minutes=1, min_runs=5), 1), (Choices(min_runs=6), 2)],
 )
-def test_only_a_default_yields_to_a_short_budget(choices, effects):
-    assert [one.effect for one in below_minimum_work(choices)] == effects
+def test_no_minimum_yields_to_a_short_budget(choices, lacks):
+    assert [one.kind for one in below_minimum_work(choices)] == [Kind.TOO_FEW_RUNS] * lacks
 
 
 def test_the_advised_budget_is_a_value_that_the_flag_accepts():

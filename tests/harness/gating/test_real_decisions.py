@@ -254,7 +254,16 @@ def test_costs(metric, factors, verdict):
     assert "syncs" not in [row[0] for row in answer.table]
 
 
-def test_costs_that_are_still_open_do_not_pass():
+@pytest.mark.parametrize("factors", [[0.6, 1.7], [0.9, 1.7, 1.7]], ids=["level", "looks-worse"])
+def test_a_noisy_cost_blocks_nothing_and_its_row_says_what_it_could_hide(factors):
+    answer = compared("cpu", factors, most=16)
+    assert (answer.verdict, answer.warnings) == ("valid", [])
+    assert mentions(answer.brief, "could hide", "70% in CPU")
+    assert "undecided, up to +70%" in [row[-1] for row in answer.table]
+    assert "hide" not in compared("cpu", [1], most=16).brief
+
+
+def test_too_few_pairs_do_not_pass_nor_does_a_steady_rise_that_lacks_pairs_for_a_proof():
     assert compared("cpu", [1.5], most=12).verdict == "unknown"
     assert compared("cpu", [1], most=4).verdict == "unknown"
     assert compared("cpu", [1.5], most=12, cpu=100).verdict == "valid"

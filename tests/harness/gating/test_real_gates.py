@@ -49,13 +49,13 @@ def test_a_change_with_which_no_node_starts_is_told_why(project, call):
     assert mentions(called.out, "/start", "Permission denied")
 
 
-def test_the_repair_of_a_base_that_fails_without_faults_passes_weakly(project, call):
+def test_the_repair_of_a_base_that_fails_without_faults_passes_with_a_warning(project, call):
     project.commit(NODE.replace('body.get("echo")', '"wrong"'))
     project.edit(NODE)
     flags = (*BRIEF, "--minutes=0.3", "--nemesis=pause", "--time-limit=2")
     called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
     assert called.code == 0, called
-    assert mentions(project.result("summary.md"), "weak", "without faults")
+    assert mentions(project.result("summary.md"), "with a warning", "without faults")
 
 
 def test_a_directory_whose_program_needs_another_command(project, call, tmp_path_factory):

@@ -11,20 +11,32 @@ from benchmarks.detection.gate import amber_rows
 from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent, numbered_lines
 from harness.gating.output import reports, terminal
 from harness.gating.results import skipped
-from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, EXERCISED, SLOWER, Decision, Section
+from harness.gating.results.decision import (
+    CHECKED,
+    CORRECT,
+    DEPLOYABLE,
+    EXERCISED,
+    SLOWER,
+    TESTED,
+    Decision,
+    Section,
+)
 from harness.gating.simulated.coverage import timing_changes
+from harness.gating.simulated.coverage.unexecuted_statements import NO_LINE_RAN
 from harness.gating.simulated.upgrades import deployment
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.space import search_space
 from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from tests.golden import assert_golden, screen_lines
+from tests.harness.gating import projects
 from tests.harness.gating.projects import REFACTORED, REWRITTEN, end_hunts_after, only_the_hunt, project
 from tests.text import mentions
 
 __all__ = ["only_the_hunt", "project"]  # fixtures
 
 VARYING = {r"\b[0-9a-f]{10}\b": "0123456789", r"\d+(?= simulated)": "N", r"(?<=\.py:)\d+": "LINE"}
+UNREACHED = f"{projects.CORRECT}\n\ndef delete(data):\n    data.clear()\n"
 STALE = Finding(
     text="New failure: stale read.",
     anomalies=["linearizability:nonlinearizable"],
@@ -46,7 +58,7 @@ RARE = Finding(
     run="run",
     is_undecided=True,
 )
-UNATTRIBUTED = Limitation(Kind.UNATTRIBUTED, "a failure could not be attributed to either version")
+UNATTRIBUTED = Limitation(Kind.NOT_SEPARATED, "a failure could not be attributed to either version")
 CASES = {
     "failed": {
         CORRECT: Answer(summary="", findings=[STALE]),
@@ -76,17 +88,25 @@ def printed(decision):
 
 @pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
-@pytest.mark.parametrize(("name", "amber"), [("passed", []), ("weak", ["Exercised"])])
-def test_without_a_difference_only_a_covered_change_is_green(project, monkeypatch, name, amber):
+@pytest.mark.parametrize(
+    ("name", "source", "amber"),
+    [
+        ("passed", REFACTORED, []),
+        ("warning", REWRITTEN, ["Exercised"]),
+        ("not-tested", UNREACHED, ["Exercised"]),
+    ],
+    ids=["passed", "warning", "not-tested"],
+)
+def test_without_a_difference_only_a_covered_change_is_green(project, monkeypatch, name, source, amber):
     end_hunts_after(monkeypatch, 20)
     monkeypatch.setattr(SimulatedScheduler, "cpu_share", 1.0)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Checked."))
     monkeypatch.setattr("harness.cli.gate.say_if_uncompiled", lambda: None)
-    project.edit(REWRITTEN if amber else REFACTORED)
+    project.edit(source)
     called = project.gate("--minutes=30")
     assert called.code == 0
     assert amber_rows(project.result("summary.md")) == amber
-    assert screen_lines(called.out) <= 8
+    assert screen_lines(called.out) <= 13
     assert_golden(f"gate-{name}", f"{called.out}\n{project.result('summary.md')}", VARYING)
 
 
@@ -97,7 +117,9 @@ def test_the_wording_of_a_change_that_does_not_pass(name):
 
 
 def test_many_failures_and_many_systems_fit_on_the_screen():
-    failed = decided({CORRECT: Answer(summary="", findings=[STALE, *[SYNCS] * 20])})
+    failed = decided(
+        {CORRECT: Answer(summary="", findings=[STALE, *(replace(SYNCS, key=str(n)) for n in range(20))])}
+    )
     assert screen_lines(printed(failed)) <= 15 - 2
     assert mentions(printed(failed), "more in the report")
     assert screen_lines(printed(decided({}, systems="abcdefg"))) <= 8 - 1
@@ -116,17 +138,32 @@ def test_a_note_is_only_in_the_report(tmp_path, level, word):
         assert ("Remark" in text) == (level == "warning")
 
 
-def test_no_weakness_and_no_edit_to_a_check_is_left_out():
-    names = [f"item-{number}" for number in range(12)]
-    weaknesses = [Limitation(Kind.NOT_EXERCISED, name) for name in names[8:]]
-    edits = [Finding(text=name, level="warning") for name in names[:8]]
-    decision = decided(
-        {CHECKED: Answer(summary="", findings=edits), CORRECT: Answer(summary="", limitations=weaknesses)}
-    )
+def test_every_edit_to_a_check_is_listed_and_none_blocks():
+    names = [f"item-{number}" for number in range(20)]
+    edits = [Finding(text=name, level="warning") for name in names]
+    decision = replace(decided({CHECKED: Answer(summary="", findings=edits)}), is_strict=True)
+    assert (decision.word, decision.verdict) == ("warning", "valid")
     assert mentions(reports.markdown(decision), *names)
-    shown = printed(decision)
-    assert screen_lines(shown) <= 8 - 1 + len(weaknesses[1:])
-    assert mentions(shown, *names[8:], names[0], f"{sum(name not in shown for name in names)} more")
+    assert mentions(printed(decision), *names)
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize(("exempt", "is_demanded"), [([], True), (["README.md"], False)])
+def test_a_gate_without_runs_is_not_tested(exempt, is_demanded, is_strict):
+    decision = replace(decided({}, systems=()), skipped=exempt, is_strict=is_strict)
+    is_rejected = is_strict and is_demanded
+    assert decision.verdict == ("unknown" if is_rejected else "valid")
+    for text in (printed(decision), reports.markdown(decision)):
+        assert "Not tested" in text
+        assert "Passed" not in text
+    assert ("<failure" in reports.junit(decision)) == is_rejected
+
+
+def test_a_change_is_tested_if_one_system_ran_it():
+    decision = replace(decided({EXERCISED: Answer(summary="", limitations=[NO_LINE_RAN])}), is_strict=True)
+    assert (decision.word, decision.verdict) == ("not tested", "unknown")
+    decision.sections.append(Section("other", TESTED, Answer(summary="")))
+    assert (decision.word, decision.verdict) == ("warning", "valid")
 
 
 def test_adjacent_lines_keep_their_indentation(tmp_path):

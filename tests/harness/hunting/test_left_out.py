@@ -30,8 +30,8 @@ def without_fuse(monkeypatch):
     monkeypatch.setattr(lazyfs, "DEVICE", Path("/nonexistent/fuse"))
 
 
-def weakness(space: SearchSpace, dropped=None) -> Limitation | None:
-    found = having(tried(space, [], dropped=dropped or {}).limitations, Effect.WEAK)
+def missing(space: SearchSpace, dropped=None) -> Limitation | None:
+    found = having(tried(space, [], dropped=dropped or {}).limitations, Effect.INCONCLUSIVE)
     assert [one.kind for one in found] in ([], [Kind.FAULTS_MISSING])
     return next(iter(found), None)
 
@@ -45,7 +45,7 @@ def advised_promise(limitation: Limitation) -> dict[str, str]:
 def test_one_line_names_the_missing_faults_and_every_remedy(hunt, monkeypatch):
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     space = hunt()
-    found = weakness(space)
+    found = missing(space)
     assert set(found.names) >= {*OF_THE_NETWORK, "clock", "power-loss", "disk"}
     assert mentions(found.brief, *found.names, "as root", "C compiler", "fuse", "--promise")
     assert not any(set(found.names) & set(note.names) for note in never_generated(space))
@@ -57,25 +57,25 @@ def test_one_line_names_the_missing_faults_and_every_remedy(hunt, monkeypatch):
 )
 def test_the_advised_flag_leaves_out_the_missing_faults_and_no_others(hunt, declarations):
     before = hunt(declarations)
-    after = hunt(declarations, promises=advised_promise(weakness(before)))
-    assert weakness(after) is None
+    after = hunt(declarations, promises=advised_promise(missing(before)))
+    assert missing(after) is None
     assert after.faults == before.faults
 
 
 def test_faults_that_nemesis_does_not_name_are_left_out_on_purpose(hunt):
-    assert weakness(hunt(nemesis=["kill"])) is None
+    assert missing(hunt(nemesis=["kill"])) is None
 
 
 def test_a_single_node_misses_no_partition(hunt):
     space = hunt(nodes=1)
-    assert not {"partition", "link"} & set(weakness(space).names)
+    assert not {"partition", "link"} & set(missing(space).names)
     assert any("partition" in note.names and mentions(note.subject, "few") for note in never_generated(space))
 
 
 @pytest.mark.needs("namespaces", "clocks", "fuse")
 def test_nothing_is_missing_with_root_and_the_packages(hunt):
     space = hunt()
-    assert weakness(space) is None
+    assert missing(space) is None
     notes = never_generated(space)
     assert any("second-failure" in note.names and "--nemesis" in note.subject for note in notes)
     assert {"membership", "maintenance"} <= {name for note in notes for name in note.names}
@@ -84,7 +84,7 @@ def test_nothing_is_missing_with_root_and_the_packages(hunt):
 @pytest.mark.needs("fuse")
 def test_a_missing_package_is_named(hunt, monkeypatch):
     monkeypatch.setattr(lazyfs, "missing_programs", lambda: lazyfs.NO_FUSERMOUNT)
-    found = weakness(hunt())
+    found = missing(hunt())
     assert "power-loss" in found.names
     assert mentions(found.remedy, "install fuse3")
 
@@ -92,12 +92,12 @@ def test_a_missing_package_is_named(hunt, monkeypatch):
 def test_a_machine_that_can_never_inject_a_fault_gets_a_note(hunt, monkeypatch):
     monkeypatch.setattr("harness.hunting.search_space.missing_faults.is_linux", lambda: False)
     space = hunt()
-    assert weakness(space) is None
+    assert missing(space) is None
     assert any("partition" in note.names for note in never_generated(space))
 
 
 def test_a_fault_under_which_the_nodes_do_not_start_is_missing(hunt):
-    found = weakness(hunt(nemesis=["kill"]), {"clock": "n1 exited"})
+    found = missing(hunt(nemesis=["kill"]), {"clock": "n1 exited"})
     assert found.names == ("clock",)
     assert mentions(" ".join(found.details), "n1 exited")
 
@@ -110,10 +110,10 @@ def test_a_fault_that_runs_only_by_name_is_not_blamed_on_root(hunt):
 
 def test_a_named_fault_is_left_out_by_nemesis_and_any_other_by_a_promise(hunt):
     dropped = {"pause": "n1 exited"}
-    named = weakness(hunt(nemesis=["kill", "pause"]), dropped).remedy
+    named = missing(hunt(nemesis=["kill", "pause"]), dropped).remedy
     assert "--nemesis" in named
     assert "skip_faults" not in named
-    assert "skip_faults" in weakness(hunt(), dropped).remedy
+    assert "skip_faults" in missing(hunt(), dropped).remedy
 
 
 HOSTED = {

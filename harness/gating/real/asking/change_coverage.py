@@ -13,7 +13,7 @@ from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.real.versions.used_files import Evidence
 from harness.gating.simulated.coverage import unexecuted_statements
-from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitation, having
+from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
 from splitbrain_io.english import count, listing
 
@@ -39,17 +39,20 @@ def answer(
         tested = _answer_about_lines(subject, directory, required=required)
     tested.brief = tested.summary
     tested.summary += f" {_describe_workloads_and_faults(tried)}"
-    tested.limitations += having(tried.limitations, Effect.WEAK)
-    tested.limitations += _untried_workloads_and_faults(tried)
-    tested.limitations += [
-        limitation for limitation in tried.limitations if limitation.kind is Kind.INAPPLICABLE
-    ]
-    tested.limitations += _unread_files(subject)
+    tested.limitations += filter(_is_about_coverage, tried.limitations)
     if subject.evidence:
+        tested.limitations += _unread_files(subject, subject.evidence)
         tested.limitations += subject.evidence.limitations()
-    if tested.weak:  # The question's row must say why the pass is weak.
-        tested.skipped = False
+        if not subject.evidence.is_change_used():
+            tested.limitations.append(unexecuted_statements.NO_LINE_RAN)
     return tested
+
+
+def _is_about_coverage(limitation: Limitation) -> bool:
+    """Return whether a limitation of the hunt names what no run had. Upgrades have their own question."""
+    if limitation.kind is Kind.UNREACHED:
+        return not any(map(is_upgrade, limitation.names))
+    return limitation.kind in (Kind.FAULTS_MISSING, Kind.INAPPLICABLE)
 
 
 def _describe_workloads_and_faults(tried: Tried) -> str:
@@ -62,39 +65,15 @@ def _describe_workloads_and_faults(tried: Tried) -> str:
     return f"Workloads: {workloads_text}. Faults: {types_text} ({variants_text})."
 
 
-def _untried_workloads_and_faults(tried: Tried) -> Iterator[Limitation]:
-    """Yield one warning for the workloads and faults that no run had. Upgrades have their own question."""
-    unreached = []
-    names: list[str] = []
-    for limitation in tried.limitations:
-        is_about_upgrade = any(is_upgrade(name) for name in limitation.names)
-        if limitation.kind is Kind.UNREACHED and not is_about_upgrade:
-            unreached.append(limitation)
-            names += limitation.names or [limitation.subject]
-    if not unreached:
-        return
-    distinct_names = list(dict.fromkeys(names))
-    yield Limitation(
-        Kind.UNTRIED,
-        f"not fully tested: {listing(distinct_names, NAMES_MAX)}",
-        f"If the change concerns these, {MORE_TIME}",
-        names=tuple(distinct_names),
-        details=tuple(limitation.text for limitation in unreached),
-    )
-
-
-def _unread_files(subject: Subject) -> Iterator[Limitation]:
-    """Yield one warning for the changed files that nothing was seen to read."""
-    evidence = subject.evidence
-    if evidence is None:
-        return
+def _unread_files(subject: Subject, evidence: Evidence) -> Iterator[Limitation]:
+    """Yield one limitation for the changed files that nothing was seen to read."""
     unread = evidence.unread()
     if not unread:
         return
     lack = f"no build, node or client was seen to read {listing(unread, NAMES_MAX)}"
     if not evidence.is_traced and subject.spec.has_local_processes:
         lack += ", and observing the nodes' modules needs seccomp and Linux 5.19"
-    yield Limitation(Kind.NOT_EXERCISED, lack, "review that by hand", names=tuple(unread))
+    yield Limitation(Kind.UNTRIED, lack, "review that by hand", names=tuple(unread))
 
 
 def _answer_about_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
@@ -116,9 +95,7 @@ def _answer_about_lines(subject: Subject, directory: Path, *, required: bool) ->
         assert subject.evidence is not None
         _add_compiled_lines(answer, compiled, subject.evidence.root, required=required)
     if not (executed_in_python or compiled.ran):
-        lack = "no node was seen to execute a changed statement"
-        remedy = "review the change by hand, or test it with a workload"
-        answer.limitations.append(Limitation(Kind.NOT_EXERCISED, lack, remedy))
+        answer.limitations.append(unexecuted_statements.NO_LINE_RAN)
     if subject.unmeasured:
         answer.summary += f" That was not measured in {listing(list(subject.unmeasured), NAMES_MAX)}."
     if compiled.obstacles:
@@ -148,21 +125,18 @@ def _main_obstacle(compiled: Observed) -> MeasuringObstacle:
 
 def _add_obstacle(answer: Answer, obstacle: MeasuringObstacle, *, required: bool) -> None:
     """Say why changed lines were not measured. If they are ``required``, that leaves the change undecided."""
-    limitation = Limitation(Kind.LINES_UNMEASURED, obstacle.reason, obstacle.remedy)
-    answer.limitations.append(limitation)
-    answer.summary += f" {sentence(limitation.text)}"
+    reason = "; ".join(filter(None, (obstacle.reason, obstacle.remedy)))
+    answer.summary += f" {sentence(reason)}"
     if required:
         lack = f"the gate cannot tell whether the changed lines ran, because {obstacle.reason}"
-        remedy = obstacle.remedy or f"run it without {REQUIRE_TESTED}, and review the change by hand"
-        answer.limitations.append(Limitation(Kind.LINES_UNKNOWN, lack, remedy))
+        remedy = obstacle.remedy or "run it without --require-tested, and review the change by hand"
+        answer.limitations.append(Limitation(Kind.NO_VERDICT, lack, remedy))
 
 
 def of_edited_tests(evidence: Evidence) -> Answer:
     """List the changed files of the client and the checks."""
     shared = evidence.shared()
     answer = Answer(summary="The change edits files that the client or the checks use.", skipped=True)
-    lack = Limitation(Kind.CHECKS_CHANGED, "the change edits the client or the checks", "review those edits")
-    answer.limitations.append(lack)
     for name in evidence.of_test():
         how = "both versions use its new content" if name in shared else "the base ran with its own"
         text = f"This file of the test is new or has changed, and {how}."

@@ -93,7 +93,7 @@ class RealHunt(ChangeHunt):
             self._bench.examine(run)
             if run.unknown and not self._bench.has_failed:
                 subject = f"the run {run.directory.name} had no verdict"
-                self._limitations.append(Limitation(Kind.RUN_MISSING, subject, "run the gate again"))
+                self._limitations.append(Limitation(Kind.NO_VERDICT, subject, "run the gate again"))
 
     def observed(self, entry: Entry) -> RealRun:
         self.runs.append(RealRun.of(entry, self.runner.folder))
@@ -112,9 +112,8 @@ class RealHunt(ChangeHunt):
     def extra_time(self) -> tuple[float, float]:
         """The hunt leaves enough of the gate's extra time to repeat a failure of its last run."""
         minimum_work = self._bench.subject.minimum_work
-        lacks_fault_types = minimum_work.requires_fault_runs and bool(self._untried_fault_types())
-        lacks_valid_runs = self._valid_runs < max(1, minimum_work.runs)
-        lacks_work = lacks_fault_types or lacks_valid_runs or self._runs_that_tested_faults < RUNS_MIN
+        lacks_runs = self._valid_runs < max(1, minimum_work.runs) or self._runs_that_tested_faults < RUNS_MIN
+        lacks_work = lacks_runs or bool(self._untried_fault_types())
         last = self.runs[-1].entry if self.runs else None
         available_s = self._bench.runs.until - QUESTION_S / 2 - self._inquiry.until
         return max(0.0, available_s) if lacks_work else 0.0, 2 * (
@@ -168,9 +167,9 @@ class RealHunt(ChangeHunt):
         )
         if bench.is_rejected:
             skipped.add_early_end(answer)
-            answer.limitations += self._first_doubt()
+            answer.limitations += islice(self._doubts(), 1)
         elif not bench.has_failed:
-            answer.limitations += self._first_doubt()
+            answer.limitations += islice(self._doubts(), 1)
             answer.limitations += self._below_minimum_work()
             answer.limitations += warnings_of(state.runs, state.tried)
         answer.limitations += self._limitations
@@ -206,14 +205,8 @@ class RealHunt(ChangeHunt):
                 else "no run"
             )
             subject = f"{runs} tried {listing(untried)}"
-            yield minimum_work.shortfall(
-                subject, share_done, self.hunted_s, is_required=minimum_work.requires_fault_runs
-            )
+            yield minimum_work.shortfall(subject, share_done, self.hunted_s)
         yield from minimum_work.lack_of_runs(self._valid_runs, self.hunted_s)
-
-    def _first_doubt(self) -> list[Limitation]:
-        """Return the first of the doubts, if there is any. One suffices to leave the answer open."""
-        return list(islice(self._doubts(), 1))
 
     def _doubts(self) -> Iterator[Limitation]:
         """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from harness.comparing.comparison import SURE
-from harness.comparing.metrics import METRICS, WIDE_TOLERANCE
+from harness.comparing.metrics import WIDE_TOLERANCE
 from harness.comparing.sequential import LOOKS, look
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.errors import UsageError
@@ -19,13 +19,14 @@ from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
 from harness.gating.simulated.costs.paired_runs import (
     HEADINGS,
-    MORE_TIME_OR_TOLERANCE,
     UNDECIDED,
     WORSE,
     CostTrial,
     Ended,
     NextTurn,
     Result,
+    describe,
+    lack_of_pairs,
     ranked,
     run_pairs,
     series_of,
@@ -81,7 +82,7 @@ class _RealTrial(CostTrial[Measurements]):
         self.results = {(result.metric, ""): result for result in results}
         undecided = [result for result in results if result.outcome == UNDECIDED]
         has_enough_pairs = len(self.pairs) >= PAIRS_MIN
-        may_be_slower = any(_looks_worse(result) for result in undecided)
+        may_be_slower = any(result.change > result.tolerance for result in undecided)
         self.is_optional = has_enough_pairs and not may_be_slower
         is_decided = has_enough_pairs and bool(results) and not undecided
         self.wanted = 0 if is_decided else PAIRS_MAX
@@ -113,18 +114,17 @@ def answer(
     if bench.has_failed:
         return skipped.after_failure()
     pairs_under_kills = [_measurements_of_pair(base, change) for base, change in bench.under_kills]
-    costs_answer = Answer(summary=_summary(trial))
-    costs_answer.table = _table(trial, pairs_under_kills)
-    worse_results = [result for result in trial.results.values() if result.outcome == WORSE]
-    if worse_results:
-        rejections = _describe_new_rejections(bench.without_faults)
-        ranking = ranked(result._replace(rejections=rejections) for result in worse_results)
-        costs_answer.findings += slowdowns(ranking, bench.subject.spec.name, accepting)
-    if len(trial.served) < PAIRS_MIN:
-        costs_answer.limitations.append(_lack_of_pairs(trial))
-    else:
-        costs_answer.limitations += _undecided_metrics(trial)
-    return costs_answer
+    is_worse = any(result.outcome == WORSE for result in trial.results.values())
+    rejections = _describe_new_rejections(bench.without_faults) if is_worse else ""
+    ranking = ranked(result._replace(rejections=rejections) for result in trial.results.values())
+    undone = _lack_of_service(trial) if len(trial.served) < PAIRS_MIN else lack_of_pairs(ranking)
+    return Answer(
+        summary=_summary(trial),
+        brief=describe(ranking),
+        findings=list(slowdowns(ranking, bench.subject.spec.name, accepting)),
+        limitations=[undone] if undone else [],
+        table=_table(trial, pairs_under_kills),
+    )
 
 
 def _run_trial(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> _RealTrial:
@@ -183,12 +183,8 @@ def _compare_metrics(
         if values := series.get((figure, "")):
             metric = with_floor(name)
             rank_test = look(metric, values, metric.allowed(tolerances), LEVEL, last=False)
-            results.append(Result.of(rank_test, where))
+            results.append(Result.of(rank_test, where, values))
     return results
-
-
-def _looks_worse(result: Result) -> bool:
-    return result.change > result.tolerance
 
 
 def _describe_new_rejections(pairs: Iterable[tuple[RealRun, RealRun]]) -> str:
@@ -228,25 +224,9 @@ def _table(trial: _RealTrial, pairs_under_kills: Sequence[Pair]) -> list[list[st
     return table
 
 
-def _lack_of_pairs(trial: _RealTrial) -> Limitation:
+def _lack_of_service(trial: _RealTrial) -> Limitation:
     """Say why there are too few pairs for a pass."""
     needed = f"a pass needs {PAIRS_MIN} pairs of runs"
     if stall := trial.stall(side=0) or trial.stall(side=1):
-        return Limitation(Kind.NOT_COMPARABLE, f"{needed}, but {stall}")
+        return Limitation(Kind.NO_VERDICT, f"{needed}, but {stall}")
     return Limitation(Kind.TOO_FEW_RUNS, f"{needed}, but time ran out", MORE_TIME)
-
-
-def _undecided_metrics(trial: _RealTrial) -> Iterator[Limitation]:
-    """Yield a limitation for each undecided metric that looks worse, and one for all other undecided metrics."""
-    undecided = [result for result in trial.results.values() if result.outcome == UNDECIDED]
-    noisy_metrics = []
-    for result in undecided:
-        if _looks_worse(result):
-            yield Limitation(
-                Kind.COST_UNDECIDED, f"the {result}, which may be chance", MORE_TIME_OR_TOLERANCE
-            )
-        else:
-            noisy_metrics.append(METRICS[result.metric].words)
-    if noisy_metrics:
-        lack = f"the {listing(noisy_metrics, len(noisy_metrics))} varied too much to rule out a slowdown"
-        yield Limitation(Kind.COST_UNMEASURED, lack, MORE_TIME)

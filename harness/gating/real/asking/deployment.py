@@ -183,7 +183,7 @@ class Deployments:
         for name, run in self._runs.items():
             if run.unknown:
                 subject = f"{_words(name, run)} could not be checked: {run.unknown}"
-                answer.limitations = [Limitation(Kind.NOT_COMPARABLE, subject)]
+                answer.limitations = [Limitation(Kind.NO_VERDICT, subject)]
         report_cases(self._bench.attribution, self._other_cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer

@@ -76,8 +76,6 @@ class Subject:
             runs=self.choices.min_runs or 0,
             fault_runs=FAULT_RUNS if chosen_fault_runs is None else chosen_fault_runs,
             budget_s=60 * minutes,
-            requires_runs=True,
-            requires_fault_runs=chosen_fault_runs is not None or minutes >= default_minutes,
         )
 
     @property

@@ -142,11 +142,19 @@ class Evidence:
         read_by_builds = {name for build in self._all_builds() for name in build.read}
         return [name for name in self._changed_but_not_run() if name not in read_by_builds]
 
+    def is_change_used(self) -> bool:
+        """Return whether a changed file has reached a node or the client, directly or through a build."""
+        unused = self._unused_names(self.files.changed, self._used_directly())
+        if len(unused) < len(self.files.changed):
+            return True
+        read_by_builds = {name for build in self._all_builds() for name in build.read}
+        return bool(read_by_builds.intersection(unused).difference(self._changed_only_for_unused_packages()))
+
     def limitations(self) -> Iterator[Limitation]:
         """Yield what a pass lacks, apart from the ``unread`` files."""
         if names := self._changed_only_for_unused_packages():
             lack = f"no node used a package that --build installed from {listing(names, NAMES_MAX)}"
-            yield Limitation(Kind.NOT_EXERCISED, lack, "review that by hand", names=tuple(names))
+            yield Limitation(Kind.UNTRIED, lack, "review that by hand", names=tuple(names))
         if names := self._ignored_in_use():
             lack = f"both versions used the working tree's {listing(names, NAMES_MAX)}, which git ignores"
             remedy = f"make that with --build, or list it in {IGNORED_FILE} if they may share it"
@@ -154,12 +162,15 @@ class Evidence:
 
     def _changed_but_not_run(self) -> list[str]:
         """Return the changed files, apart from unit tests, that no node or client has used directly."""
+        expected_names = [name for name in self.files.changed if _is_expected_to_be_read(name)]
+        return self._unused_names(expected_names, self._used_directly())
+
+    def _used_directly(self) -> set[Path]:
         used = self.by_client | self.by_own_client
         for used_by_nodes in self.by_nodes.values():
             used |= used_by_nodes
         used.update(_resolved(self.root / name) for name in self.stack.changed)
-        expected_names = [name for name in self.files.changed if _is_expected_to_be_read(name)]
-        return self._unused_names(expected_names, used)
+        return used
 
     def _unused_names(self, names: Iterable[str], used: set[Path]) -> list[str]:
         """Return the names of those files that were ``used`` neither in the working tree nor in any build."""
@@ -247,7 +258,7 @@ class Evidence:
         if not built_in_vain:
             return
         if nodes_use_version and self._changed_only_for_unused_packages():
-            return  # This only weakens a pass, and ``limitations`` reports it.
+            return  # This is only a warning, and ``limitations`` reports it.
         raise UsageError(
             f"gate: --build read the changed {built_in_vain[0]}, but no node used a file that it made in "
             f"{self.builds[NEW][0].directory}; expected it to write the nodes' programs there, {OR_LIST}"

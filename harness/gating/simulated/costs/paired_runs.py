@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -22,7 +23,6 @@ from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.spec import RunSpec
 from splitbrain_io.english import count, listing
 
-MORE_TIME_OR_TOLERANCE = f"{MORE_TIME}, or change the tolerance"
 OUTCOMES = NOT_WORSE, UNDECIDED, WORSE = ("not worse", "undecided", "worse")
 STALLS = "stalls"
 FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
@@ -49,6 +49,10 @@ class Result(NamedTuple):
     tolerance: float
     pairs: int
     outcome: str
+    rise_max: float = 0.0
+    """the largest relative rise that the runs have not ruled out"""
+    is_steady: bool = False
+    """whether every pair exceeded the tolerance"""
     source: str = ""
     """the function or attribute whose part has grown most; for stalls, why the change stalled"""
     place: SourceRange | None = None
@@ -58,8 +62,10 @@ class Result(NamedTuple):
     """says which requests the change rejected more often in these runs, if any"""
 
     @classmethod
-    def of(cls, tested: Tested, where: str) -> Result:
-        """Return the result of a rank test."""
+    def of(cls, tested: Tested, where: str, values: Sequence[Pair]) -> Result:
+        """Return the result of a rank test. Without an interval, the worst pair of ``values`` bounds it."""
+        least = with_floor(tested.name).least or 1
+        rises = [max(new, least) / max(old, least) - 1 for old, new in values]
         return cls(
             metric=tested.name,
             where=where,
@@ -70,6 +76,8 @@ class Result(NamedTuple):
             tolerance=tested.tolerance,
             pairs=tested.runs[0],
             outcome={"same": NOT_WORSE, "unsure": UNDECIDED}.get(tested.outcome, tested.outcome),
+            rise_max=max(rises) if tested.high is None else tested.high,
+            is_steady=min(rises) > tested.tolerance,
         )
 
     @property
@@ -85,7 +93,9 @@ class Result(NamedTuple):
         return f"{100 * self.tolerance:.4g} %"
 
     def row(self) -> list[str]:
-        return [self.metric, self.where, *self.figures, self.allowed, str(self.pairs), self.outcome]
+        is_noisy = self.outcome == UNDECIDED and self.metric != STALLS
+        outcome = f"undecided, up to {self.rise_max:+.0%}" if is_noisy else self.outcome
+        return [self.metric, self.where, *self.figures, self.allowed, str(self.pairs), outcome]
 
     def __str__(self) -> str:
         old, new, difference = self.figures
@@ -193,26 +203,40 @@ def ranked(results: Iterable[Result]) -> Ranking:
 
 
 def undecided(trials: Sequence[CostTrial[Any]], ranking: Ranking) -> Limitation | None:
-    """Return what is still open, unless it looks no worse than a slowdown of the same metric that was found."""
+    """Return why the comparison was not done, if it was not. A cost that is merely noisy is no such reason."""
     if failed := next((trial for trial in trials if trial.error), None):
-        return Limitation(Kind.NOT_COMPARABLE, f"{failed.setup} was not measured: {failed.error}")
+        return Limitation(Kind.NO_VERDICT, f"{failed.setup} was not measured: {failed.error}")
     empty = (trial for trial in trials if not (trial.results or trial.is_optional))
     if missing := [str(trial.setup) for trial in empty if len(trial.pairs) < trial.wanted]:
         subject = f"time ran out before these were measured: {listing(missing, 3)}"
         return Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME)
     if ranking.keys() - RESOURCES == {STALLS}:
         stall = trials[0].stall(1) or trials[0].stall(0)
-        return Limitation(Kind.NOT_COMPARABLE, f"no scenario ran to its end on both versions: {stall}")
-    unsure = []
-    for worst, *others in ranking.values():
-        rivals = [one for one in others if worst.outcome == WORSE and one.excess > worst.excess]
-        unsure += [one for one in (worst, *rivals) if one.outcome == UNDECIDED][:1]
-    if not unsure:
-        return None
-    result = max(unsure, key=lambda one: one.excess)
-    pairs = count(result.pairs, "pair")
-    if result.pairs < LOOKS[0] and result.new <= result.old:
-        return Limitation(Kind.TOO_FEW_RUNS, f"time ran out after {pairs} of runs {result.where}", MORE_TIME)
-    more = f", along with {count(len(unsure) - 1, 'other metric')}" if unsure[1:] else ""
-    subject = f"the {result}. That is undecided after {pairs} of runs{more}"
-    return Limitation(Kind.COST_UNDECIDED, subject, MORE_TIME_OR_TOLERANCE)
+        return Limitation(Kind.NO_VERDICT, f"no scenario ran to its end on both versions: {stall}")
+    return lack_of_pairs(ranking)
+
+
+def lack_of_pairs(ranking: Ranking) -> Limitation | None:
+    """Return the worst result that is open for lack of runs, and not because of noise."""
+    for result in sorted(chain(*ranking.values()), key=lambda one: one.excess, reverse=True):
+        is_new_stall = result.metric == STALLS and result.new > 0 and not result.old
+        if result.outcome == UNDECIDED and (result.pairs < LOOKS[0] or result.is_steady or is_new_stall):
+            subject = f"time ran out after {count(result.pairs, 'pair')} of runs"
+            if result.new > result.old:
+                subject += f", in which the {result}"
+            return Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME)
+    return None
+
+
+def describe(ranking: Ranking) -> str:
+    """Return the row of a comparison that proves no slowdown. It says how large a rise the noise could hide."""
+    missed = [
+        "more stalls"
+        if name == STALLS
+        else f"a rise of {max(one.rise_max for one in noisy):.0%} in {METRICS[name].words}"
+        for name, results in ranking.items()
+        if (noisy := [result for result in results if result.outcome == UNDECIDED])
+    ]
+    if not missed:
+        return "No measured cost or latency grew by more than its tolerance."
+    return f"No slowdown was proven, but noise could hide {listing(missed, len(missed))}."

@@ -148,7 +148,7 @@ class _ShortTrial(CostTrial[Measurements]):
             least_growth = tested.low or 0
             if tested.outcome == "unsure" and least_growth > tested.tolerance:
                 self._looks_worse = True
-            result = self._result_of(tested, when)
+            result = self._result_of(tested, when, values)
             self.results[key] = result._replace(setup=str(self.setup), rejections=rejections)
         is_decided = not any(self.is_open(key) for key in compared)
         if last or is_decided or self.results[STALLS, ""].outcome == WORSE:
@@ -172,11 +172,11 @@ class _ShortTrial(CostTrial[Measurements]):
             return tolerance
         return tolerance + round(self.field_bytes * base_messages / base_bytes, 2)
 
-    def _result_of(self, tested: Tested, when: str) -> Result:
+    def _result_of(self, tested: Tested, when: str, values: Sequence[sequential.Pair]) -> Result:
         """Return the result of a rank test, with words that say where it was measured."""
         if tested.name != STALLS:
-            return Result.of(tested, f"{when} on {self.setup.cluster}".strip())
-        result = Result.of(tested, f"in the scenario {self.setup.scenario!r} on {self.setup.cluster}")
+            return Result.of(tested, f"{when} on {self.setup.cluster}".strip(), values)
+        result = Result.of(tested, f"in the scenario {self.setup.scenario!r} on {self.setup.cluster}", values)
         more_stalls_per_pair = (result.new - result.old) / result.pairs
         return result._replace(change=more_stalls_per_pair, source=self.stall(CHANGE_SIDE))
 
@@ -195,9 +195,7 @@ def answer(
     chosen = setups(inquiry.spec, inquiry.base, old, new)
     if not chosen:
         why = "no workload runs on both versions"
-        return Answer(
-            summary="Performance was not measured.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)]
-        )
+        return Answer(summary="Performance was not measured.", limitations=[Limitation(Kind.NO_VERDICT, why)])
     has_new_fields = _count_fields(new.as_protocol) > _count_fields(old.as_protocol)
     field_bytes = FIELD_BYTES if has_new_fields else 0
     short: list[_ShortTrial] = []
@@ -224,14 +222,12 @@ def answer(
     ranking = paired_runs.ranked([*short_results, *long_results])
 
     warnings = [*resource_decision.possible_leaks(long, new.as_protocol), *unmeasured, *stress.errors()]
-    limitations = list(stress.weaknesses())
-    still_open = paired_runs.undecided([*short, *long], ranking)
-    if still_open:
-        limitations.append(still_open)
+    undone = paired_runs.undecided([*short, *long], ranking)
     return Answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),
         findings=[*slowdowns(ranking, slug(new.name), accepting), *warnings],
-        limitations=limitations,
+        brief=paired_runs.describe(ranking),
+        limitations=[undone] if undone else [],
         table=_table(ranking),
     )
 

@@ -94,6 +94,8 @@ class LongTrial(CostTrial[Usage]):
             tolerance=tolerance,
             pairs=len(series),
             outcome=NOT_WORSE if lead <= 0 else WORSE if is_clear else UNDECIDED,
+            rise_max=max(one.change for one in series),
+            is_steady=lead == len(series),
             source=median.source,
             place=median.place,
             setup=f"{self.setup}{self.suffix}",

@@ -13,7 +13,6 @@ from harness.gating.simulated.costs.stress_setups import StressSetups
 from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS
 from harness.gating.versions.edits import TOP_LEVEL, Edit
-from harness.limitations import MORE_TIME, Kind, Limitation
 from splitbrain_io.english import count
 
 
@@ -60,12 +59,6 @@ class StressTrials:
     def unfinished(self) -> list[LongTrial]:
         """The trials that were needed but have no pair, for lack of time or because of an error."""
         return [trial for trial in self.all if (trial.wanted or trial.error) and not trial.pairs]
-
-    def weaknesses(self) -> list[Limitation]:
-        """Say why a pass is weak. The further setups are a sample, so only those that began count."""
-        missing = sum(trial in self._usual or trial.begun > 0 for trial in self.unfinished)
-        subject = f"costs were not measured in {count(missing, 'setup')} with faults"
-        return [Limitation(Kind.COST_UNMEASURED, subject, MORE_TIME)] if missing else []
 
     def errors(self) -> list[Finding]:
         """Warn of the setups whose first pair ended in an error."""

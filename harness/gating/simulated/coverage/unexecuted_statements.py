@@ -6,10 +6,14 @@ from collections.abc import Collection, Sequence
 
 from harness.campaigns.results.hunt_coverage import ranges
 from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent
-from harness.gating.results.decision import ANNOTATIONS_MAX
 from harness.gating.versions.edits import TOP_LEVEL, Edit
+from harness.limitations import Kind, Limitation
 from harness.sim.probes import Statement
 from splitbrain_io.english import count
+
+NO_LINE_RAN = Limitation(
+    Kind.NOT_EXERCISED, "no changed line ran", "review the change by hand, or let a workload reach it"
+)
 
 
 def statements(changed: Sequence[Edit]) -> list[Statement]:
@@ -41,7 +45,7 @@ def answer(
         return Answer(summary="The change has only statements outside functions, which run on import.")
     reached = sum(statement in executed for statement in wanted)
     summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
-    return Answer(summary=summary, brief=summary, findings=findings)
+    return Answer(summary=summary, findings=findings)
 
 
 def never_ran(places: Sequence[SourceRange], where: str, run: str, *, required: bool) -> Finding:
@@ -53,15 +57,3 @@ def never_ran(places: Sequence[SourceRange], where: str, run: str, *, required: 
         level="failure" if required else "warning",
         places=merge_adjacent(places),
     )
-
-
-def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:
-    """Use the remaining annotations for the functions of a change that differed from the base in few ``runs``."""
-    few = f"only {count(runs, 'run')}" if runs else "no run"
-    marked = {(place.file, place.first) for finding in answer.findings for place in finding.places}
-    for edit in risky:
-        lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
-        if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
-            text = f"Check {edit.function} by hand: {few} showed other messages or writes than the base."
-            places = merge_adjacent(SourceRange(edit.file, *span) for span in edit.statements)
-            answer.findings.append(Finding(text=text, level="warning", places=places))

@@ -17,6 +17,8 @@ from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.simulated.failures import correctness
 from harness.gating.simulated.failures.check_edits import CheckEdits, checker_edits, harness_edits
 from harness.gating.simulated.failures.repetitions import signatures_of
+from harness.gating.versions import acceptance
+from harness.gating.versions.acceptance import Acceptance
 from harness.gating.versions.change import Change
 from harness.gating.versions.edits import Edit
 from harness.limitations import Effect, Kind, Limitation
@@ -33,9 +35,6 @@ RELAXED = "relaxed-checks"
 """the key of a failure under the base's checks"""
 MISFITS = frozenset({"AttributeError", "ImportError", "IndexError", "KeyError", "NameError", "TypeError"})
 """what an invariant raises if it cannot read the state"""
-UNFIT = Limitation(
-    Kind.CHECKS_CHANGED, "not all of the base's checks fit the new code", "review the new checks by hand"
-)
 SEED_OFFSET = 1 << 32
 """gives this hunt other runs than the main one, so that its time also serves the search for ordinary bugs"""
 
@@ -43,7 +42,10 @@ SEED_OFFSET = 1 << 32
 class BaseChecks:
     """The question about one protocol."""
 
-    def __init__(self, change: Change, spec: RunSpec, base: str) -> None:
+    def __init__(
+        self, change: Change, spec: RunSpec, base: str, name: str = "", accepting: Sequence[Acceptance] = ()
+    ) -> None:
+        self._name, self._accepting = name, accepting
         new = as_declared(spec)
         self._transfer = transfer(system_at(spec, base), new)
         self._edits = CheckEdits(change, self._transfer, source_of(spec))
@@ -62,7 +64,7 @@ class BaseChecks:
             summary += f" It adds to {', '.join(f'`{name}`' for name in self._edits.extended)}."
         answer = Answer(summary=summary, findings=list(self._warnings), skipped=bool(self._warnings))
         for why in self._transfer.misfits:
-            _add_misfit(answer, why)
+            self._add_misfit(answer, why)
         return answer
 
     def hunted(self, inquiry: Inquiry, changed: Sequence[Edit], *, base_is_complete: bool) -> Answer:
@@ -73,7 +75,7 @@ class BaseChecks:
         try:
             hunter = correctness.hunt(inquiry, base_is_complete=base_is_complete, changed=changed)
         except (UsageError, HarnessError) as e:
-            _add_misfit(answer, str(e))
+            self._add_misfit(answer, str(e))
             return answer
         run = None if hunter.new_failure is None else hunter.new_failure.run.directory
         is_relaxed = run is not None and not _fails_own_checks(run)
@@ -82,7 +84,7 @@ class BaseChecks:
         broken = next((entry.why for entry in entries if entry.failed or entry.refused), "")
         if misfit or (broken and not run):
             hunter.runner.finish()
-            _add_misfit(answer, misfit or broken)
+            self._add_misfit(answer, misfit or broken)
             return answer
         # A failure that a line may accept must not become a known failure of later hunts.
         found = correctness.answer(inquiry, hunter, changed, remembers=False)
@@ -97,19 +99,23 @@ class BaseChecks:
         found.limitations = [*found.lacking(Effect.INCONCLUSIVE), *answer.limitations]
         return found
 
+    def _add_misfit(self, answer: Answer, why: str) -> None:
+        """Say that a check of the base could not run, which leaves the answer open unless a line accepts it."""
+        text = f"A check of the base does not fit the new code: {why}."
+        finding = Finding(text=text, level="warning", key=RELAXED)
+        acceptance.accept(self._accepting, self._name, finding)
+        answer.findings.append(finding)
+        if not finding.accepted:
+            line = acceptance.suggestion(self._name, finding)
+            remedy = f"If the new checks are as strict, add `{line}` to {acceptance.FILE}"
+            answer.limitations.append(Limitation(Kind.NO_VERDICT, text.removesuffix("."), remedy))
+
 
 def without_protocols(change: Change) -> Answer | None:
     """List the edits to checkers in a change that affects no protocol; None if it has none."""
     findings = checker_edits(change)
     summary = "The change edits checkers, but no protocol, so nothing was run."
     return Answer(summary=summary, findings=findings, skipped=True) if findings else None
-
-
-def _add_misfit(answer: Answer, why: str) -> None:
-    answer.findings.append(
-        Finding(text=f"A check of the base does not fit the new code: {why}.", level="warning")
-    )
-    answer.limitations = [UNFIT]
 
 
 def _misfit(run: Path) -> str:

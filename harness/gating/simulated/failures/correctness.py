@@ -6,6 +6,7 @@ import dataclasses
 import os
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -35,7 +36,7 @@ from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.varied_settings import open_settings
 from harness.hunting.simulating.execute_short_runs import ABORTED
 from harness.inspecting.inspection import record_blame, record_steps
-from harness.limitations import LESS_LOAD, Kind, Limitation
+from harness.limitations import Kind, Limitation
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report
@@ -50,9 +51,9 @@ RUNS_MIN = 50
 BATCH_S = 5.0
 """A batch of runs takes about this long. A hunt that lacks runs gets extra time once it has less than this left."""
 DIFFERING_MIN = 10
-"""A change counts as exercised if a node behaved differently from the base in at least this many runs."""
+"""If fewer runs than this differed from the base, each case of the change that no run had gets a warning."""
 CPU_SHARE_MIN = 0.5
-"""A pass is weak if the runs got less than this share of the CPU time that they asked for."""
+"""The report says so if the runs got less than this share of the CPU time that they asked for."""
 LONG_RUN_LIMITS = Limits(real_s=180)
 """A long run that exceeds these limits is aborted."""
 SHRINK_S = 12.0
@@ -152,10 +153,7 @@ class ChangeHunter(ChangeHunt):
         return bool(self.aborted) or self.attribution.is_decided
 
     def extra_time(self) -> tuple[float, float]:
-        needed_runs = self.minimum.runs
-        if not self.minimum.requires_runs:
-            needed_runs = min(needed_runs, RUNS_MIN)
-        return self.minimum.extra_s if self.passed_runs < needed_runs else 0.0, BATCH_S
+        return self.minimum.extra_s if self.passed_runs < self.minimum.runs else 0.0, BATCH_S
 
 
 def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
@@ -297,45 +295,34 @@ def _run_counts(hunter: ChangeHunter) -> str:
 
 def _limitations(hunter: ChangeHunter, jobs: int) -> list[Limitation]:
     """Return the limitations of a hunt that has found no new failure."""
-    inconclusive = _reason_for_inconclusive(hunter)
-    if inconclusive is None:
-        limitations = hunter.minimum.lack_of_runs(hunter.passed_runs, hunter.hunted_s)
-    else:
-        limitations = [inconclusive]
-    limitations += _reasons_for_weak_pass(hunter, jobs)
-    limitations += warnings_of(hunter.runner.state.runs, hunter.runner.state.tried)
-    return limitations
+    state = hunter.runner.state
+    return [*islice(_undone(hunter), 1), *_warnings(hunter, jobs), *warnings_of(state.runs, state.tried)]
 
 
-def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
-    """Return why a hunt without a new failure cannot pass, whatever ``--min-runs`` says. Return None if it can."""
+def _undone(hunter: ChangeHunter) -> Iterator[Limitation]:
+    """Yield the reasons why a hunt without a new failure cannot pass, the most important first."""
     if hunter.aborted:
-        return Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
+        yield Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
     for entry in hunter.runner.entries.values():
         could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
         if could_not_run and not is_rerun(entry.number):
-            return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
-    valid_runs = hunter.passed_runs
-    if valid_runs < RUNS_MIN:
-        needed_runs = max(RUNS_MIN, hunter.minimum.runs) if hunter.minimum.requires_runs else RUNS_MIN
-        subject = f"only {count(valid_runs, 'run')} could be checked, and a pass needs {needed_runs}"
-        return hunter.minimum.shortfall(subject, valid_runs / needed_runs, hunter.hunted_s)
+            yield Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
+    yield from hunter.minimum.lack_of_runs(hunter.passed_runs, hunter.hunted_s, at_least=RUNS_MIN)
     # The invalid runs do not count against the change, because the base has their failures too.
     unknown_runs = hunter.scheduler.runs - hunter.valid_runs - hunter.invalid_runs
-    if unknown_runs > valid_runs:
-        return Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
-    return None
+    if unknown_runs > hunter.passed_runs:
+        yield Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
 
 
-def _reasons_for_weak_pass(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:
+def _warnings(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:
     unvaried = [setting for setting in hunter.read_settings if setting in hunter.short.unvaried]
     if unvaried:
         subject = f"no short run varied {listing(unvaried)}, which the change reads"
-        yield Limitation(Kind.NOT_EXERCISED, subject, "add it to `tuned` or `small`", names=tuple(unvaried))
+        yield Limitation(Kind.UNTRIED, subject, "add it to `tuned` or `small`", names=tuple(unvaried))
     # If the user has asked for more workers than there are cores, they wait for each other even on an idle machine.
     cores = os.cpu_count() or 1
     workers_per_core = max(1.0, jobs / cores)
     cpu_share = hunter.scheduler.cpu_share * workers_per_core
     if cpu_share < CPU_SHARE_MIN:
         subject = f"the runs got only {int(cpu_share * 100)}% of their CPU time"
-        yield Limitation(Kind.BUSY_MACHINE, subject, LESS_LOAD)
+        yield Limitation(Kind.STARVED, subject)

@@ -61,7 +61,7 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
         breaks = _Breaks(inquiry, new, differences(old, new))
     except (TypeError, NameError) as e:
         why = one_line(f"the types of the messages or records cannot be decoded: {e}")
-        return Answer(summary="No upgrade was checked.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)])
+        return Answer(summary="No upgrade was checked.", limitations=[Limitation(Kind.NO_VERDICT, why)])
     space = upgrade_space(inquiry)
     can_be_real = is_built_in(inquiry.spec) and is_linux()
     has_static_break = breaks.has_failure
@@ -91,11 +91,11 @@ def _limitations(
     limitations = []
     if host_changed and has_break:
         remedy = "merge the change to the log or transport separately"
-        limitations.append(Limitation(Kind.NOT_COMPARABLE, "real nodes would fail at the break", remedy))
+        limitations.append(Limitation(Kind.NO_VERDICT, "real nodes would fail at the break", remedy))
     elif host_changed and not _has_result(real):
         why = real.run.unknown if real else "they run only for built-in protocols, and on Linux"
         subject = f"only real nodes can check this change, and their upgrade gave no result: {why}"
-        limitations.append(Limitation(Kind.NOT_COMPARABLE, subject))
+        limitations.append(Limitation(Kind.NO_VERDICT, subject))
     if simulation.checked < CHECKED_MIN and not has_break:
         runs = count(simulation.runs, "simulated run")
         subject = f"only {simulation.checked} of {runs} had an upgrade that could be checked"

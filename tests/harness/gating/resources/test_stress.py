@@ -136,17 +136,16 @@ def test_a_pair_without_a_leak_still_shows_that_the_steps_differed(stress):
 
 
 @pytest.mark.parametrize(
-    ("usual", "further", "is_weak"),
+    ("usual", "further", "unfinished"),
     [
-        ({"wanted": 0}, {}, False),
-        ({}, {}, True),
-        ({"wanted": 0}, {"begun": 1}, True),
-        ({"wanted": 0}, {"begun": 1, "wanted": 0, "error": "boom"}, True),
+        ({"wanted": 0}, {"wanted": 0}, 0),
+        ({}, {}, 2),
+        ({"wanted": 0}, {"begun": 1, "wanted": 0, "error": "boom"}, 1),
     ],
 )
-def test_an_unmeasured_setup_makes_the_pass_weak(usual, further, is_weak):
+def test_the_setups_that_were_not_measured_are_counted(usual, further, unfinished):
     trials = StressTrials(StressSetups([CostSetup(CALM, RunSpec())], [CostSetup(LOSSY, RunSpec())]), (), {})
     for trial, state in zip(trials.all, (usual, further), strict=True):
         vars(trial).update({"wanted": 1} | state)
-    assert bool(trials.weaknesses()) == is_weak
+    assert len(trials.unfinished) == unfinished
     assert ("boom" in str(trials.errors())) == ("error" in further)
