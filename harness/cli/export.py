@@ -23,6 +23,7 @@ lazy from checkers.columns import History
 lazy from harness.cli.replay import run_folder
 lazy from harness.report import issue
 lazy from harness.running.replay import in_original_directory, load_spec
+lazy from harness.serving.pages import FAILURES, static_pages
 lazy from harness.storage.archive import ARCHIVE, MARKDOWN, Archive, is_as_exported
 lazy from harness.storage.artifact import Artifact
 lazy from harness.storage.publishing import Publisher, fingerprints_of
@@ -152,6 +153,9 @@ def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
     try:
         artifact = Artifact(store.root, others)
         artifact.write(output)
+        copy = output / artifact.store
+        for name, page in static_pages(copy) if copy.is_dir() else ():
+            artifact.add_page(copy / name, page)
         keep_out_of_git(output)
     except OSError as e:
         raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
@@ -160,6 +164,8 @@ def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
     for path, why in artifact.left_out.items():
         say(printable(f"Left out {path}: {why}."), "yellow")
     say(f"artifact: {output}, with {artifact.copied:,} files; secrets were removed from {artifact.changed:,}")
+    if copy.is_dir():
+        say(f"failures: {copy / FAILURES}")
     return 0
 
 

@@ -11,6 +11,7 @@ import msgspec
 from harness.diagnosis.fault_types import CRASH_POINT
 from harness.planning.spec import RunSpec
 from harness.storage.bisection import Bisection
+from harness.storage.gate_origin import GATES
 from splitbrain_io.english import listing
 
 State = Literal["open", "accepted", "fixed"]
@@ -48,6 +49,10 @@ class Sample(Seen, frozen=True, omit_defaults=True):
     runs: int = 0
     is_seen: bool = False
     """also true if only a repetition has shown it, which is not counted"""
+
+    @property
+    def rate(self) -> float:
+        return min(1.0, self.failed / self.runs) if self.runs else 0.0
 
 
 class Example(msgspec.Struct, frozen=True):
@@ -139,7 +144,9 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
         return " or ".join(listing(types) or "no fault" for types in self.needs)
 
     def add_sample(self, sample: Sample) -> None:
-        """Extend the trend. A gate hunts several times, but is one sample."""
+        """Extend the trend. A gate hunts several times, but is one sample, and only if it has seen the failure."""
+        if sample.source.startswith(f"{GATES}/") and not sample.is_seen:
+            return
         if self.trend and sample.source and self.trend[-1].source == sample.source:
             earlier = self.trend.pop()
             sample = msgspec.structs.replace(

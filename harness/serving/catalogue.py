@@ -1,26 +1,28 @@
-"""An incremental index of the store's campaigns and runs, newest first. It is partial during the first scan."""
+"""An incremental index of the store's failures, executions and runs. It is partial during the first scan."""
 
 from __future__ import annotations
 
 import os
-from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from threading import Event, Lock
-from typing import Literal
 
 import msgspec
 
-from harness.campaigns.criteria.conclusion import Result, StoredGate
-from harness.campaigns.results.journal import JOURNAL_FILE, decode_entry
-from harness.campaigns.results.recurrence import Recurrence
-from harness.executing.entries.journal_entry import Entry
-from harness.executing.entries.verdict_counts import RunTally
-from harness.serving.rows import Row, of_entry, of_folder
-from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, utc_now
+from harness.campaigns.results.journal import JOURNAL_FILE
+from harness.errors import UsageError
+from harness.failures import accepted_lines, committed_records
+from harness.failures.known import Known
+from harness.failures.record import Record
+from harness.failures.stored_records import KNOWN_DIRECTORY, KNOWN_FILE
+from harness.failures.systems import project_root
+from harness.serving.executions import CampaignReader, Execution, GateReader
+from harness.serving.rows import UNFINISHED, Row, of_folder
+from harness.storage.gate_origin import GATES
+from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, Store
+from splitbrain_io.stored_files import STAMP
 
 PATIENCE_S = 0.5
 """How long a request waits for a rescan before it is served from the previous index."""
@@ -28,156 +30,21 @@ STEP = 500
 """while the store is read, the catalogue shows new results whenever this many more folders have been read"""
 SOON = frozenset({5, 50})
 """the first results are shown earlier: when 5 folders have been read, and when 50 have been"""
-SILENCE_S = 600
-"""a campaign that was not finished and has written nothing for this long was interrupted"""
-
-STAMP = "%Y%m%dT%H%M%SZ"
-Condition = Result | Literal["running", "interrupted"]
-
-
-class _State(msgspec.Struct):
-    """The fields of ``campaign.json`` that the web interface displays."""
-
-    state: str = "running"
-    interrupted: bool = False
-    started: str = ""
-    seeds: str = ""
-    code: int | None = None
-    gate: StoredGate = StoredGate()
-    known: list[Recurrence] = []
-
-
-class _Runs(msgspec.Struct):
-    runs: list[Entry] = []
-
-
-class Campaign(msgspec.Struct, frozen=True, kw_only=True):
-    """The index entry for one execution of a campaign. ``folder`` is relative to the store's root."""
-
-    folder: str
-    name: str
-    when: str
-    state: Condition
-    seeds: str
-    reason: str = ""
-    """the criterion that decided a campaign which did not pass"""
-    weak: list[str] = []
-    """why its pass is weak"""
-    lines: list[str]
-    runs: tuple[Row, ...]
-    under_way: tuple[str, ...]
-
-    @property
-    def counts(self) -> RunTally:
-        """The runs by verdict. Those that were expected to fail count as valid."""
-        verdicts = Counter(row.verdict if row.sound else "valid" for row in self.runs)
-        return RunTally(verdicts["valid"], verdicts["invalid"], verdicts["unknown"])
 
 
 class View(msgspec.Struct, frozen=True):
-    """A snapshot of the index: runs and campaigns, newest first. ``unread`` counts the folders not yet scanned."""
+    """A snapshot of the index, newest first. ``unread`` counts the directories not yet scanned."""
 
     runs: list[Row] = []
-    campaigns: list[Campaign] = []
+    executions: list[Execution] = []
+    records: dict[str, Record] = {}
+    problem: str = ""
+    """why the records cannot be read"""
     unread: int = 0
 
 
-class _CampaignReader:
-    """An incremental reader of one campaign's folder, which tails its journal."""
-
-    def __init__(self, folder: Path, name: str) -> None:
-        self._folder = folder
-        self._name = name
-        self._read = 0
-        self._seen: tuple[int, int] = (0, 0)
-        self._entries: dict[int, Row] = {}
-        self._state = _State()
-        self.shown: Campaign | None = None
-
-    def refresh(self) -> bool:
-        """Read any new campaign state and journal entries. Return whether anything changed."""
-        if self.shown is not None and self.shown.state not in {"running", "interrupted"}:
-            return False
-        changed = self._look_at_state()
-        started = self._state.started or self._folder.name[:16]
-        for entry in self._new_entries():
-            changed = True
-            if entry.number >= 0:
-                self._entries[entry.number] = of_entry(entry, self._name, started)
-        is_running = self._state.state == "running" and not self._state.interrupted
-        under_way = self._under_way() if is_running else ()
-        state = self._condition(under_way)
-        if (
-            self.shown is not None
-            and not changed
-            and (state, under_way) == (self.shown.state, self.shown.under_way)
-        ):
-            return False
-        conclusion = self._state.gate.conclusion(self._state.code)
-        self.shown = Campaign(
-            folder=self._name,
-            name=self._name.partition("/")[0],
-            when=started,
-            state=state,
-            seeds=self._state.seeds,
-            reason=conclusion.reason if state in ("failed", "inconclusive") else "",
-            weak=self._state.gate.weak if state == "passed" else [],
-            lines=[*self._state.gate.lines, *(failure.line for failure in self._state.known)],
-            runs=tuple(self._entries[number] for number in sorted(self._entries)),
-            under_way=under_way,
-        )
-        return True
-
-    def _look_at_state(self) -> bool:
-        path = self._folder / CAMPAIGN_FILE
-        with suppress(OSError, msgspec.MsgspecError):
-            status = path.stat()
-            seen = (status.st_mtime_ns, status.st_size)
-            if seen != self._seen:
-                self._state = msgspec.json.decode(path.read_bytes(), type=_State)
-                self._seen = seen
-                return True
-        return False
-
-    def _new_entries(self) -> Iterator[Entry]:
-        """Yield the journal's entries since the last call; without a journal, all runs in ``campaign.json``."""
-        path = self._folder / JOURNAL_FILE
-        if not path.is_file():
-            with suppress(OSError, msgspec.MsgspecError):
-                yield from msgspec.json.decode((self._folder / CAMPAIGN_FILE).read_bytes(), type=_Runs).runs
-            return
-        with suppress(OSError), path.open("rb") as file:
-            file.seek(self._read)
-            for line in file:
-                if not line.endswith(b"\n"):
-                    break  # incomplete line, still being written
-                self._read += len(line)
-                with suppress(msgspec.MsgspecError):  # the first line is a header
-                    yield decode_entry(line)
-
-    def _under_way(self) -> tuple[str, ...]:
-        ended = {row.folder.rpartition("/")[2] for row in self._entries.values()}
-        return tuple(sorted(set(_folders(self._folder / "runs")) - ended))
-
-    def _condition(self, under_way: tuple[str, ...]) -> Condition:
-        if self._state.state != "running":
-            return self._state.gate.conclusion(self._state.code).word
-        if self._state.interrupted:
-            return "interrupted"
-        places = [self._folder, self._folder / JOURNAL_FILE]
-        places += [
-            self._folder / "runs" / name / file for name in under_way for file in ("", "history.jsonl")
-        ]
-        last = 0.0
-        for place in places:
-            with suppress(OSError):
-                last = max(last, place.stat().st_mtime)
-        silent = datetime.strptime(utc_now(), STAMP).replace(tzinfo=UTC) - datetime.fromtimestamp(last, UTC)
-        return "interrupted" if silent > timedelta(seconds=SILENCE_S) else "running"
-
-
 class Catalogue:
-    """An index of the store's runs and campaigns, refreshed by a background thread. ``close`` stops the thread."""
+    """An index of the store's runs and executions, refreshed by a background thread. ``close`` stops the thread."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -185,15 +52,18 @@ class Catalogue:
         self._under_way: Future[None] | None = None
         self._lock = Lock()
         self._closed = Event()
-        self._campaigns: dict[str, _CampaignReader] = {}
+        self._readers: dict[str, CampaignReader | GateReader] = {}
         self._runs: dict[str, Row] = {}
-        self._view = View()
+        self._records: dict[str, Record] = {}
+        self._record_files: list[tuple[Path, int]] | None = None
+        self._problem = ""
+        self._view = View(unread=1)
 
     def close(self) -> None:
         self._closed.set()
         self._reader.shutdown()
 
-    def view(self, patience_s: float = PATIENCE_S) -> View:
+    def view(self, patience_s: float | None = PATIENCE_S) -> View:
         """Start a rescan, wait up to ``patience_s`` for it, and return the current snapshot.
 
         Callers share only a scan that has not begun, because one that has may miss what was stored since.
@@ -210,13 +80,13 @@ class Catalogue:
     def _refresh(self) -> None:
         there = sorted(self._folders(), key=lambda name: name.rpartition("/")[2], reverse=True)
         known = set(there)
-        gone = [name for name in (*self._campaigns, *self._runs) if name not in known]
+        gone = [name for name in (*self._readers, *self._runs) if name not in known]
         for name in gone:
-            self._campaigns.pop(name, None)
+            self._readers.pop(name, None)
             self._runs.pop(name, None)
-        changed = bool(gone)
-        if not (self._view.runs or self._view.campaigns):
-            self._view = View(unread=len(there))
+        changed = self._read_records() or bool(gone)
+        if self._view.unread:
+            self._show(len(there))
         for count, name in enumerate(there, 1):
             if self._closed.is_set():
                 return
@@ -227,18 +97,42 @@ class Catalogue:
         if changed or self._view.unread:
             self._show(0)
 
+    def _read_records(self) -> bool:
+        """Read the records of failures if one of their files has changed, and return whether one has."""
+        project = project_root()
+        files = [
+            *self.root.glob(f"{KNOWN_DIRECTORY}/*/*/{KNOWN_FILE}"),
+            *project.glob(f"{committed_records.DIRECTORY}/*"),
+            *project.glob(accepted_lines.FILE),
+        ]
+        versions = []
+        for file in files:
+            with suppress(OSError):
+                versions.append((file, file.stat().st_mtime_ns))
+        if versions == self._record_files:
+            return False
+        self._record_files = versions
+        try:
+            self._records, self._problem = Known.load(Store(self.root)).records, ""
+        except UsageError as error:
+            self._records, self._problem = {}, str(error)
+        return True
+
     def _folders(self) -> Iterator[str]:
-        """Yield every run or campaign folder as ``name/timestamp``, skipping symlinks such as ``latest``."""
+        """Yield the directory of each command, as ``name/time`` or ``gate/base/time``, without following links."""
         for name in _folders(self.root):
             for inner in _folders(self.root / name):
-                yield f"{name}/{inner}"
+                if name == GATES and not STAMP.fullmatch(inner):
+                    yield from (f"{name}/{inner}/{gate}" for gate in _folders(self.root / name / inner))
+                else:
+                    yield f"{name}/{inner}"
 
     def _look(self, name: str) -> bool:
-        followed = self._campaigns.get(name)
+        followed = self._readers.get(name)
         if followed is not None:
             return followed.refresh()
         row = self._runs.get(name)
-        if row is not None and row.verdict is not None:
+        if row is not None and row.standing != UNFINISHED:
             return False
         folder = self.root / name
         if row is not None and not (folder / "results.json").is_file():
@@ -246,18 +140,22 @@ class Catalogue:
         if (folder / RUN_FILE).is_file():
             self._runs[name] = of_folder(folder, name, folder.name[:16])
             return self._runs[name] != row
-        if (folder / JOURNAL_FILE).is_file() or (folder / CAMPAIGN_FILE).is_file():
-            self._campaigns[name] = _CampaignReader(folder, name)
-            return self._campaigns[name].refresh()
-        return False
+        if name.count("/") > 1:
+            self._readers[name] = GateReader(folder, name)
+        elif (folder / JOURNAL_FILE).is_file() or (folder / CAMPAIGN_FILE).is_file():
+            self._readers[name] = CampaignReader(folder, name)
+        return name in self._readers and self._readers[name].refresh()
 
     def _show(self, unread: int) -> None:
-        campaigns = [followed.shown for followed in self._campaigns.values() if followed.shown is not None]
-        campaigns.sort(key=lambda campaign: (campaign.when, campaign.folder), reverse=True)
-        runs = [row for campaign in campaigns for row in campaign.runs]
-        runs += self._runs.values()
-        runs.sort(key=lambda row: (row.when, row.campaign, row.number), reverse=True)
-        self._view = View(runs, campaigns, unread)
+        executions = [reader.shown for reader in self._readers.values() if reader.shown is not None]
+        executions.sort(key=lambda execution: (execution.when, execution.directory), reverse=True)
+        runs = dict(self._runs)
+        for record in self._records.values():  # A single run does not store the ids of its failures.
+            for run in {sample.run for sample in record.trend} & runs.keys():
+                runs[run] = runs[run].with_failure(record.id, record.title)
+        rows = [*(row for execution in executions for row in execution.runs), *runs.values()]
+        rows.sort(key=lambda row: (row.when, row.campaign, row.number), reverse=True)
+        self._view = View(rows, executions, self._records, self._problem, unread)
 
 
 def _folders(place: Path) -> list[str]:

@@ -3,72 +3,106 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from textwrap import shorten
-from typing import Any
+from typing import Any, Final, Literal
 
 import msgspec
 import yaml
+from msgspec.structs import replace
 
 from checkers.result import Result, Verdict
+from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.diagnosis import declared
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signatures
 from harness.executing.entries.journal_entry import BRIEF_MAX, Entry
+from harness.executing.entries.verdict_counts import LABELS, RunTally, Standing
 from harness.storage.json_file import read_json
+from harness.storage.run_ids import id_in_store
 from harness.storage.store import RESULTS_FILE, RUN_FILE
 from splitbrain_io import strict_yaml
 
+UNFINISHED: Final = "unfinished"
+
+_WORD = re.compile(r"[^\W_]+")
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
 _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed")
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
     """The index entry of a run. ``folder`` and ``campaign`` are relative to the store; ``campaign`` is empty for a
-    standalone run.
+    single run.
 
-    ``when`` is the start time of the run or its campaign, formatted like ``20261122T174500Z``. ``text`` is the
-    searchable text. ``verdict`` is None until the run has been checked.
+    ``when`` is the start time of the run or its campaign, formatted like ``20261122T174500Z``. ``text`` has the
+    searchable ``words``.
     """
 
     folder: str
     campaign: str
     when: str
-    number: int
-    verdict: Verdict | None
-    expected: bool
-    sound: bool = True
-    """whether it must be valid; False where a planted bug must be caught"""
-    system: str
-    workload: str
-    nemesis: tuple[str, ...]
-    env: str
-    seed: int
-    sign: str
-    meaning: str
-    why: str
-    text: str
+    number: int = 0
+    standing: Standing | Literal["unfinished"]
+    count: int = 1
+    """A row without a ``folder`` stands for this many short runs of a hunt, which have no files."""
+    system: str = ""
+    workload: str = ""
+    nemesis: tuple[str, ...] = ()
+    env: str = ""
+    seed: int | None = None
+    failures: tuple[str, ...] = ()
+    """the ids of its failures"""
+    meaning: str = ""
+    why: str = ""
+    text: str = ""
+
+    @property
+    def id(self) -> str:
+        return id_in_store(self.folder) if self.folder else ""
+
+    def with_failure(self, failure: str, title: str) -> Row:
+        return replace(self, failures=(*self.failures, failure), text=self.text + words(f"{failure} {title}"))
+
+
+def words(text: str) -> str:
+    """Return a text as it is searched: in lower case, with a space before each word and no punctuation."""
+    return " " + " ".join(_WORD.findall(text.casefold()))
 
 
 def of_entry(entry: Entry, campaign: str, when: str) -> Row:
     """Build an index row from a campaign journal entry."""
-    return _row(
+    row = Row(
         folder=f"{campaign}/{entry.folder}",
         campaign=campaign,
         when=when,
         number=entry.number,
-        verdict=entry.verdict,
-        expected=entry.standing in ("valid", "expected") and not entry.failed,
-        sound=entry.expect == "valid",
+        standing=entry.standing,
         system=f"{entry.system}, bug {entry.bug}" if entry.bug else entry.system,
         workload=entry.task,
-        nemesis=tuple(entry.nemesis),
+        nemesis=tuple(dict.fromkeys(entry.nemesis)),
         env=entry.env,
         seed=entry.seed,
-        signatures=[entry.sign, *entry.anomalies] if entry.verdict == "invalid" else [],
-        meaning=entry.meaning,
+        failures=tuple(failure.id for failure in entry.failures if failure.id),
+        meaning=entry.meaning or (declared.of_signature(entry.sign).meaning if entry.sign else ""),
         why=entry.brief,
     )
+    anomalies = [entry.sign, *entry.anomalies] if entry.verdict == "invalid" else []
+    return _searchable(row, anomalies, *(failure.description for failure in entry.failures))
+
+
+def of_short_runs(
+    short: ShortRuns, tally: RunTally, rows: Sequence[Row], hunt: str, when: str
+) -> Iterator[Row]:
+    """Yield a row for each verdict of the runs that a hunt's ``tally`` has beyond its ``rows``."""
+    listed = Counter(row.standing for row in rows)
+    reasons = "; ".join(f"seed {reason.seed}: {reason.why}" for reason in short.unknowns.values())
+    for standing in LABELS:
+        if (count := getattr(tally, standing) - listed[standing]) > 0:
+            why = shorten(reasons, BRIEF_MAX, placeholder=MORE) if standing == "unknown" else ""
+            row = Row(folder="", campaign=hunt, when=when, number=-1, standing=standing, count=count, why=why)
+            yield _searchable(row, [], hunt, "short")
 
 
 class _Judged(msgspec.Struct):
@@ -83,42 +117,35 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
     system = Path(str(spec["bin"])).name if spec.get("bin") else str(spec.get("system", ""))
     faults = spec.get("nemesis") or [fault.get("family") for fault in _mappings(spec.get("faults"))]
     found = signatures(judged.results) if judged is not None and judged.verdict == "invalid" else []
-    return _row(
+    row = Row(
         folder=name,
         campaign="",
         when=when,
-        number=0,
-        verdict=None if judged is None else judged.verdict,
-        expected=judged is not None and judged.verdict == "valid",
+        standing=UNFINISHED if judged is None else judged.verdict,
         system=f"{system}, bug {spec['bug']}" if spec.get("bug") else system,
         workload=str(spec.get("workload", "")),
         nemesis=tuple(dict.fromkeys(map(str, faults if isinstance(faults, list) else []))),
         env=str(spec.get("env", "")),
         seed=seed if isinstance(seed := spec.get("seed"), int) else 0,
-        signatures=found,
         meaning=declared.of_signature(found[0], judged.results).meaning if judged and found else "",
         why=""
         if judged is None
         else shorten(why(judged.results, judged.verdict), BRIEF_MAX, placeholder=MORE),
     )
+    return _searchable(row, found)
 
 
-def _row(*, signatures: list[str], **fields: Any) -> Row:
-    meanings = [declared.of_signature(sign).meaning for sign in signatures]
+def _searchable(row: Row, anomalies: Sequence[str], *more: str) -> Row:
     parts = (
-        *(str(fields[name]) for name in ("folder", "verdict", "system", "workload", "env", "why", "meaning")),
-        *fields["nemesis"],
-        f"seed {fields['seed']}",
-        day(fields["when"]),
-        *signatures,
-        *meanings,
+        *(row.id, row.folder, row.system, row.workload, row.env, row.why, row.meaning),
+        *row.nemesis,
+        *row.failures,
+        f"{row.when[:4]}-{row.when[4:6]}-{row.when[6:8]}",
+        *anomalies,
+        *(declared.of_signature(sign).meaning for sign in anomalies),
+        *more,
     )
-    return Row(**fields, sign=signatures[0] if signatures else "", text=" ".join(parts).casefold())
-
-
-def day(when: str) -> str:
-    """Write ``20261122T174500Z`` as ``2026-11-22 17:45``."""
-    return f"{when[:4]}-{when[4:6]}-{when[6:8]} {when[9:11]}:{when[11:13]}" if len(when) > 12 else when
+    return replace(row, text=words(" ".join(parts)))
 
 
 def _fields(path: Path) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The read-only HTTP server for the run list, stored files, zip archives and comparisons.
+"""The read-only HTTP server for the store's pages, stored files, zip archives and comparisons.
 
 It listens only on loopback, and rejects non-local ``Host`` headers to prevent DNS rebinding. Only reports are served
 as HTML; files written by the system under test are served as plain text.
@@ -26,9 +26,10 @@ from urllib.parse import parse_qsl, quote, unquote, urlsplit
 import msgspec
 
 from harness.errors import UsageError
+from harness.failures.stored_records import KNOWN_DIRECTORY
 from harness.serving import files, pages
 from harness.serving.catalogue import Catalogue
-from harness.serving.search import Query, search
+from harness.serving.search import Query
 from harness.storage.store import Store
 lazy from harness.comparing.comparison import compare
 lazy from harness.comparing.html_report import comparison_page
@@ -142,24 +143,41 @@ class Handler(BaseHTTPRequestHandler):
         values = dict(parse_qsl(asked.query))
         place, _, name = path.partition("/")
         answers: dict[str, Callable[[], None]] = {
-            "": lambda: self._list(values),
+            KNOWN_DIRECTORY: lambda: self._failure(unquote(name).removesuffix(".html")),
             "store": lambda: self._open(unquote(name, errors="surrogateescape")),
             "zip": lambda: self._pack(unquote(name, errors="surrogateescape").removesuffix(".zip")),
             "compare": lambda: self._compare(values),
         }
-        answers.get(place, self._missing)()
+        answers.get(place, lambda: self._list(path, values))()
 
-    def _list(self, values: dict[str, str]) -> None:
-        """Serve the run list, or only its refreshable fragment if the ``part`` parameter is set."""
+    def _site(self) -> pages.Site:
+        return pages.Site(self._root, self._catalogue.view())
+
+    def _list(self, page: str, values: dict[str, str]) -> None:
+        """Serve one of the pages that list failures, executions or runs."""
         try:
             query = msgspec.convert({**values, "days": int(values.get("days") or 0)}, Query)
             first = max(0, int(values.get("from", 0)))
         except ValueError, msgspec.ValidationError:
-            self._refuse(HTTPStatus.BAD_REQUEST, "The query parameters 'days' and 'from' must be integers.")
+            self._explain(HTTPStatus.BAD_REQUEST, "Wrong address", "`days` and `from` must be integers.")
             return
-        view = self._catalogue.view()
-        text = pages.listing(self._root, view, query, search(view, query), first, part="part" in values)
-        self._page(text, HTML)
+        renderers: dict[str, Callable[[pages.Site], str]] = {
+            pages.FAILURES: pages.Site.failures_page,
+            pages.EXECUTIONS: pages.Site.executions_page,
+            pages.SINGLE_RUNS: lambda site: site.single_runs_page(first),
+            pages.ALL_RUNS: lambda site: site.all_runs_page(query, first),
+        }
+        if render := renderers.get(page or pages.FAILURES):
+            self._page(render(self._site()), HTML)
+        else:
+            self._missing()
+
+    def _failure(self, name: str) -> None:
+        site = self._site()
+        if name in site.failures:
+            self._page(site.failure_page(site.failures[name]), HTML)
+        else:
+            self._explain(HTTPStatus.NOT_FOUND, "Not found", "No known failure has this id.")
 
     def _open(self, name: str) -> None:
         """Serve a file or a folder listing from the store."""
@@ -173,7 +191,7 @@ class Handler(BaseHTTPRequestHandler):
                 # redirect to the address with a slash at the end, so that the page's links are relative to the folder
                 self._redirect(f"/store/{quote(os.fsencode(name))}/")
                 return
-            self._page(pages.folder(self._root, path), HTML)
+            self._page(self._site().directory_page(path), HTML)
         else:
             self._file(path)
 
@@ -237,13 +255,19 @@ class Handler(BaseHTTPRequestHandler):
             )
             found = compare(first, second)
         except UsageError as e:
-            self._refuse(HTTPStatus.BAD_REQUEST, f"{e}.")
+            self._explain(HTTPStatus.BAD_REQUEST, "These cannot be compared", f"{str(e).rstrip('.')}.")
             return
-        links = [f"./?campaign={quote(name)}" for name, _, _ in names]
+        links = [f"{pages.ALL_RUNS}?campaign={quote(name)}" for name, _, _ in names]
         self._page(comparison_page(found, (links[0], links[1])), HTML)
 
     def _missing(self) -> None:
-        self._refuse(HTTPStatus.NOT_FOUND, "The store has no such file.")
+        self._explain(
+            HTTPStatus.NOT_FOUND, "Not found", "The store has no such file. It may have been pruned."
+        )
+
+    def _explain(self, status: HTTPStatus, title: str, text: str) -> None:
+        depth = urlsplit(self.path).path.lstrip("/").count("/") - 1
+        self._page(self._site().message_page(title, text, depth), HTML, status)
 
     def _redirect(self, to: str) -> None:
         self._begin(

@@ -45,9 +45,10 @@ class Artifact:
         self.changed = 0
         self._others = others
         self._directories = [marked_root(root) or root]  # a store within another has its fingerprints there
-        place = _place(root, DEFAULT_STORE)
+        self.store = _place(root, DEFAULT_STORE)
+        """the store's place in the copy"""
         self._places = {
-            path: place / path.relative_to(root) for path in ([] if self.foreign else self._files(root))
+            path: self.store / path.relative_to(root) for path in ([] if self.foreign else self._files(root))
         }
         self._places |= {path: _place(path, path.name) for path in others if path.is_file()}
         redactor = Redactor([], is_reversible=True)
@@ -67,6 +68,11 @@ class Artifact:
         for path in paths:
             if (text := self._text(path)) is not None:
                 self._copy(path, text, output / self._places[path])
+
+    def add_page(self, target: Path, page: str) -> None:
+        """Add an HTML page to the copy that has been written. Raises OSError."""
+        target.parent.mkdir(parents=True, exist_ok=True)
+        target.write_bytes(self._publisher.redacted(target.name, page).encode(errors="replace"))
 
     def _files(self, root: Path) -> Iterator[Path]:
         def note(error: OSError) -> None:

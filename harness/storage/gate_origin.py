@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import atexit
 from contextlib import suppress
 from pathlib import Path
 
+from harness.storage import locks
 from harness.storage.store import write_atomic
 
 CHANGE_FILE = "change.txt"
@@ -13,8 +15,13 @@ GATES = "gate"
 
 
 def record_change(gate: Path, versions: str) -> None:
-    """Store the sentence that names the working tree and the base in a gate's directory."""
+    """Store the sentence that names the working tree and the base in a gate's directory.
+
+    The file stays locked until this process ends, which tells a running gate from one that was killed.
+    """
     write_atomic(gate / CHANGE_FILE, f"{versions}\n")
+    if lock := locks.take(gate / CHANGE_FILE):
+        atexit.register(lock.close)
 
 
 def change_of(run: Path) -> tuple[Path, str] | None:

@@ -18,6 +18,8 @@ OWN_FILES = re.compile(
 LATEST_TARGET = re.compile(rf"([^/]+/)?{STAMP.pattern}")
 OWN_DIRECTORIES = {"known": "*/*/known.json", "clusters": "*/nodes"}
 """name -> what shows that such a directory is ours"""
+PAGES = ("index.html", "hunts.html", "tests.html")
+"""The store in an artifact has all of these pages."""
 DEPTH = 3
 """A gate's directory is the deepest: ``gate/BASE/STAMP``."""
 
@@ -35,6 +37,8 @@ def foreign_entry(root: Path) -> Path | None:
     Stores of earlier releases have no marker, nor do CI's artifacts and caches. Raises OSError.
     """
     if marked_root(root) is not None or _was_created_by_release(root):
+        return None
+    if all((root / page).is_file() for page in PAGES):
         return None
     foreign = _first_foreign(root, DEPTH)
     return None if (root / MARKER).is_file() else foreign  # another command may have marked it meanwhile

@@ -33,7 +33,11 @@ def run_id(directory: Path) -> str | None:
     store = store_of(directory)
     if store is None:
         return None
-    inside = directory.resolve().relative_to(store).as_posix()
+    return id_in_store(directory.resolve().relative_to(store).as_posix())
+
+
+def id_in_store(inside: str) -> str:
+    """Return the id of the run or campaign that has this path in its store."""
     return sha256(os.fsencode(inside)).hexdigest()[:_LENGTH]
 
 

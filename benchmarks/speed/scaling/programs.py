@@ -70,7 +70,9 @@ def serve() -> bool:
             assert server.stdout is not None
             address = next(found[0] for line in server.stdout if (found := re.search(r"http://\S+/", line)))
             browser = build_opener(ProxyHandler({}))
-            return all(b"<html" in browser.open(address + query).read() for query in ("", "?q=seed+1"))
+            return all(
+                b"<html" in browser.open(address + query).read() for query in ("", "runs.html?find=seed+1")
+            )
         finally:
             server.terminate()
 

@@ -49,7 +49,7 @@ class Bench:
         """Return a bench whose failures have the names that a hunt of the working tree gives them."""
         setup = replace(prepared.space.base, system=subject.original_file or subject.spec.system)
         attribution = Attribution(
-            RealBackend(subject, runs), KnownFailures(setup, history), budget, note=note
+            RealBackend(subject, runs), KnownFailures(setup, history), budget, runs.directory, note
         )
         return cls(subject, prepared, runs, attribution)
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.serving import pages
 from harness.serving.catalogue import Catalogue
-from harness.serving.search import Query, search
+from harness.serving.search import Query
 from harness.storage.store import Store, create_root
 from tests.command_line import refused
 from tests.harness.comparing.fake_campaigns import campaign, run
@@ -129,5 +129,5 @@ def test_reports_and_the_server_cope_with_pruned_runs(call):
     catalogue = Catalogue(STORE)
     view = catalogue.view(30)
     catalogue.close()
-    listing = pages.listing(STORE, view, Query(), search(view, Query()), 0, part=True)
+    listing = pages.Site(STORE, view).all_runs_page(Query())
     assert (len(view.runs), listing.count("deleted"), listing.count("zip/")) == (2, 2, 0)

@@ -11,6 +11,7 @@ from harness.report import run_report
 from harness.serving.server import Server
 from tests.harness.comparing.fake_campaigns import campaign, run
 from tests.harness.report import chromium, synthetic
+from tests.harness.serving import nights
 
 pytestmark = pytest.mark.needs("chromium")
 
@@ -41,7 +42,7 @@ def served(page, tmp_path):
 WAIT = """new Promise((done) => {
   const end = Date.now() + 20000;
   (function look() {
-    const said = [...document.querySelectorAll("#found [role=status]")].map((e) => e.textContent).join(" ");
+    const said = [...document.querySelectorAll("#content [role=status]")].map((e) => e.textContent).join(" ");
     if (said.includes(%s) || Date.now() > end) return done(said);
     setTimeout(look, 50);
   })();
@@ -53,15 +54,49 @@ def told(page, text):
     return page.eval(WAIT % msgspec.json.encode(text).decode())
 
 
+def texts(page, selector):
+    found = f"[...document.querySelectorAll({selector!r})].filter((e) => e.checkVisibility())"
+    return page.eval(f"{found}.map((e) => e.innerText.replace(/\\s+/g, ' ').trim())")
+
+
+def follow(page, selector):
+    page.visit(page.eval(f"document.querySelector({selector!r}).href"), 1280, 720)
+
+
+def test_a_reader_gets_from_the_failures_to_a_history_and_a_hunt(page, tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    with Server(nights.make(tmp_path), 0) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        server.catalogue.view(30)
+        page.visit(server.url, 1280, 720)
+        assert texts(page, "#pages small") == ["5", "3", "0", "100"]
+        assert texts(page, ".states b") == ["1 new", "1 returned", "1 open", "1 accepted", "1 fixed"]
+        page.click('.states [href="#returned"]')
+        assert texts(page, "#failures .title") == ["Stale <read>"]
+        follow(page, '[data-state="returned"] .title')
+        assert texts(page, "#history tbody b") == ["Returned", "Verified as fixed", "First seen"]
+        assert texts(page, "#history .bars b") == ["20%", "0%", "10%"]
+        assert "Skip the quorum" in texts(page, "#bisection")[0]
+        follow(page, '#pages [href$="hunts.html"]')
+        assert texts(page, "#executions td:first-child") == ["failed", "failed", "passed"]
+        follow(page, '#executions [href*="campaign="]')
+        assert "50 of 100 runs" in texts(page, "[role=status]")[0]
+        page.type("select[name=verdict]", "unknown")
+        assert "7 of 100 runs" in told(page, "7 of 100 runs")
+        assert page.errors == []
+        page.visit("about:blank")
+        server.shutdown()
+
+
 @pytest.mark.nightly
 def test_a_run_is_found_by_keyboard(page, served) -> None:
-    page.visit(served.url)
+    page.visit(f"{served.url}runs.html")
     assert "121 of 121 runs" in told(page, "121 of 121 runs")
     page.key("/")
     assert page.eval("document.activeElement.id") == "find"
     for letter in "seed 2304":
         page.key(letter)
-    found = "document.querySelector('#found [role=status]').textContent.startsWith('1 of 121 runs')"
+    found = "document.querySelector('#content [role=status]').textContent.startsWith('1 of 121 runs')"
     assert page.eval(f"new Promise((done) => setInterval(() => {found} && done(true), 50))")
     assert page.eval("location.search") == "?find=seed+2304"
     page.type("select[name=verdict]", "invalid")
@@ -71,9 +106,9 @@ def test_a_run_is_found_by_keyboard(page, served) -> None:
 
 @pytest.mark.nightly
 def test_news_come_by_themselves_and_leave_the_reader_in_place(page, served, tmp_path) -> None:
-    page.visit(f"{served.url}?find=nightly")
+    page.visit(f"{served.url}runs.html?find=nightly")
     assert "120 of 121 runs" in told(page, "120 of 121 runs")
-    page.eval("document.querySelectorAll('#found a')[4].focus()")
+    page.eval("document.querySelectorAll('#content a')[4].focus()")
     link = page.eval("document.activeElement.href")
     campaign(tmp_path / "store", "nightly", [run(0, seed=5)], when="20261121T174500Z")
     assert "121 of 122 runs" in told(page, "121 of 122 runs")
@@ -84,7 +119,14 @@ def test_news_come_by_themselves_and_leave_the_reader_in_place(page, served, tmp
 @pytest.mark.nightly
 @pytest.mark.parametrize("dark", [False, True])
 def test_it_fits_a_phone(page, served, dark) -> None:
-    for place in ("", "?campaign=nightly", "store/nightly/", "store/raft/20261124T120000Z-7/"):
+    for place in (
+        "",
+        "hunts.html",
+        "tests.html",
+        "runs.html?campaign=nightly",
+        "store/nightly/",
+        "store/raft/20261124T120000Z-7/",
+    ):
         page.visit(served.url + place, 390, 844, dark=dark)
         assert page.eval("document.documentElement.scrollWidth") <= 390, place
         assert page.errors == []

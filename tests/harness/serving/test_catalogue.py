@@ -27,4 +27,4 @@ def test_a_campaign_that_was_stored_during_a_scan_is_in_the_next_view(tmp_path, 
         assert listed.wait(30)
         campaign(tmp_path, "late", [run(0)])
         monkeypatch.setattr(catalogue, "wait", request_waits)
-        assert [found.name for found in index.view(30).campaigns] == ["late"]
+        assert [found.name for found in index.view(30).executions] == ["late"]

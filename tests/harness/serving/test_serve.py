@@ -20,6 +20,8 @@ from harness.errors import UsageError
 from harness.serving import search
 from harness.serving.catalogue import Catalogue
 from harness.serving.server import Server
+from harness.storage import locks
+from harness.storage.run_ids import id_in_store
 from tests.harness.comparing.fake_campaigns import campaign, run
 from tests.text import mentions
 
@@ -74,19 +76,16 @@ def browser(store: Path):
         server.shutdown()
 
 
-def test_the_list_has_campaigns_and_runs(browser) -> None:
-    page = browser.text("/")
-    assert "4 of 4 runs" in page
-    assert 'href="./?campaign=nightly/20261122T174500Z-1"' in page
-    assert '"tag invalid">failed<' in page
-    assert "777" in page
-
-
 @pytest.mark.parametrize(
     ("query", "count"),
     [
         ("find=members+divergence", 1),
         ("find=seed+777", 1),
+        ("find=seed+77", 0),
+        ("find=valid", 3),
+        ("find=invalid+raft", 1),
+        (f"find={id_in_store('nightly/20261122T174500Z-1/runs/3')}", 1),
+        (f"find={id_in_store('nightly/20261122T174500Z-1')[:5]}", 4),
         ("verdict=valid", 3),
         ("fault=kill&system=raft", 4),
         ("fault=pause", 0),
@@ -96,8 +95,7 @@ def test_the_list_has_campaigns_and_runs(browser) -> None:
     ],
 )
 def test_runs_are_found(browser, query, count) -> None:
-    page = browser.text(f"/?part=1&{query}")
-    assert "<html" not in page
+    page = browser.text(f"/runs.html?{query}")
     assert (f"{count} of 4 runs" if count else "No match among 4 runs") in page
 
 
@@ -118,48 +116,47 @@ def test_words_for_a_time_mean_it(tmp_path, monkeypatch, words, found) -> None:
         campaign(tmp_path, "nightly", [run(0)], when=f"2026{day}T174500Z")
     with Server(tmp_path, 0) as server:
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        assert found in Browser(server).text(f"/?part=1&find={words.replace(' ', '+')}")
+        assert found in Browser(server).text(f"/runs.html?find={words.replace(' ', '+')}")
         server.shutdown()
 
 
 def test_a_campaign_counts_failures_as_its_gate_does(browser, store) -> None:
     caught = [run(n, expect="invalid", verdict="invalid") for n in range(7)]
     campaign(store, "bugs", [*caught, run(7, verdict="invalid")])
-    page = browser.text("/?campaign=bugs")
-    assert 'data-head="Invalid" class="num bad">1</td>' in page
+    page = browser.text("/hunts.html")
+    assert mentions(page, "8 runs", "1 invalid, 7")
 
 
 def test_an_inconclusive_campaign_is_not_listed_as_failed(browser, store) -> None:
     file = campaign(store, "open", [run(0, verdict="unknown")]) / "campaign.json"
     gate = {"passed": False, "lines": ["NOT MET: unknown runs: 1"]}
     file.write_bytes(msgspec.json.encode(msgspec.json.decode(file.read_bytes()) | {"code": 2, "gate": gate}))
-    assert mentions(browser.text("/"), '"tag unknown">inconclusive<', "unknown runs: 1")
+    assert mentions(browser.text("/hunts.html"), '"tag unknown">inconclusive<', "Unknown runs: 1")
 
 
 def test_if_no_run_has_all_words_the_closest_are_shown(browser) -> None:
-    page = browser.text("/?part=1&find=the+replicas+diverged")
+    page = browser.text("/runs.html?find=the+replicas+diverged")
     assert "No run matches all" in page
     assert "1 of 4 runs" in page
 
 
 def test_a_run_that_ends_is_shown(browser, store) -> None:
     folder = campaign(store, "live", [run(0)], state="running", when="20261123T000000Z")
-    (folder / "runs" / "00002-going-on").mkdir()
-    page = browser.text("/?part=1")
-    assert "running" in page
-    assert "In progress: 00002-going-on" in page
+    with locks.take(folder / "runs.jsonl"):
+        assert mentions(browser.text("/"), ">running<", "<progress")
+    assert ">stopped<" in browser.text("/hunts.html")
     made, _ = run(1, seed=4242)
     with (folder / "runs.jsonl").open("ab") as journal:
         line = msgspec.json.encode(made)
         journal.write(line[:50])
         journal.flush()
-        assert "5 of 5 runs" in browser.text("/?part=1")
+        assert "5 of 5 runs" in browser.text("/runs.html")
         journal.write(line[50:] + b"\n")
-    assert "4242" in browser.text("/?part=1")
+    assert "4242" in browser.text("/runs.html")
 
 
 def test_what_systems_wrote_stays_text(browser, store) -> None:
-    page = browser.text("/")
+    page = browser.text("/runs.html")
     assert "<script>alert(1)" not in page
     assert "&lt;script&gt;alert(1)" in page
     place = store / "nightly/20261122T174500Z-1/runs/3"
@@ -188,7 +185,7 @@ def test_what_systems_wrote_stays_text(browser, store) -> None:
 def test_no_path_leads_out_of_the_store(browser, store, tmp_path) -> None:
     secret = tmp_path / "secret"
     secret.mkdir()
-    (secret / "run.yaml").write_text("hidden")
+    (secret / "run.yaml").write_text("outside-the-store")
     (store / "link").symlink_to(secret)
     (store / "nightly" / "file").symlink_to(secret / "run.yaml")
     os.mkfifo(store / "nightly" / "pipe")
@@ -213,7 +210,7 @@ def test_no_path_leads_out_of_the_store(browser, store, tmp_path) -> None:
         for place in ("store", "zip"):
             status, _, body = browser.get(f"/{place}/{path}")
             assert status == 404, path
-            assert b"hidden" not in body
+            assert b"outside-the-store" not in body
     status, _, packed = browser.get("/zip/nightly.zip")
     assert status == 200
     assert {"link", "file", "pipe", "socket"}.isdisjoint(
@@ -266,11 +263,12 @@ def test_nothing_is_served_without_the_token(browser, top) -> None:
     run = "nightly/20261122T174500Z-1"
     for path in (
         "/",
-        "/?part=1",
+        "/runs.html",
         "/store/nightly",
         f"/store/{run}/runs.jsonl",
         f"/zip/{run}.zip",
         "/compare",
+        "/known/1234567.html",
     ):
         for method in ("GET", "HEAD"):
             status, headers, body = browser.get(path, method)
@@ -281,7 +279,13 @@ def test_nothing_is_served_without_the_token(browser, top) -> None:
 def test_links_and_redirects_keep_the_token(browser) -> None:
     assert browser.get("")[1]["Location"] == f"{browser.top}/"
     assert browser.get("/store/nightly")[1]["Location"] == f"{browser.top}/store/nightly/"
-    for path in ("/", "/store/nightly/", "/store/nightly/20261122T174500Z-1/runs/3/"):
+    for path in (
+        "/",
+        "/hunts.html",
+        "/runs.html",
+        "/store/nightly/",
+        "/store/nightly/20261122T174500Z-1/runs/3/",
+    ):
         links = re.findall(r'(?:href|action)="(?!data:)([^"]*)"', browser.text(path))
         assert links
         assert all(urljoin(browser.top + path, link).startswith(f"{browser.top}/") for link in links)
@@ -323,6 +327,18 @@ def test_two_campaigns_are_compared(browser, store) -> None:
     assert mentions(page, "Too few runs", "branch", "nightly")
 
 
+def test_only_a_comparison_that_works_is_offered(browser, store) -> None:
+    campaign(store, "nightly", [run(0, workload="set")], when="20261123T000000Z")
+    assert "compare?" not in browser.text("/hunts.html")
+    campaign(store, "nightly", [run(0, workload="set")], when="20261124T000000Z")
+    [link] = re.findall(r'href="(compare\?[^"]*)"', browser.text("/hunts.html"))
+    assert browser.get("/" + link.replace("&amp;", "&"))[0] == 200
+    campaign(store, "empty", [])
+    status, _, page = browser.get("/compare?first=nightly/20261122T174500Z-1&second=empty/20261122T174500Z-1")
+    assert status == 400
+    assert mentions(page.decode(), "cannot be compared", 'href="./hunts.html"')
+
+
 def test_a_taken_port_is_one_line(store) -> None:
     with (
         Server(store, 0) as server,
@@ -334,14 +350,14 @@ def test_a_taken_port_is_one_line(store) -> None:
 def test_an_empty_store_says_so(tmp_path) -> None:
     with Server(tmp_path / "nothing", 0) as server:
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        assert "No runs yet" in Browser(server).text("/")
+        assert "No known failures" in Browser(server).text("/")
+        assert "No runs yet" in Browser(server).text("/runs.html")
         server.shutdown()
 
 
 def test_the_list_marks_a_weak_pass(store, browser) -> None:
-    assert "weak evidence" not in browser.text("/")
     file = campaign(store, "unprivileged", [run(0)]) / "campaign.json"
     state = msgspec.json.decode(file.read_bytes())
     state["gate"]["weak"] = ["could not inject <partition>"]
     file.write_bytes(msgspec.json.encode(state))
-    assert mentions(browser.text("/"), "weak evidence", "&lt;partition&gt;")
+    assert mentions(browser.text("/hunts.html"), "Weak evidence", "&lt;partition&gt;")

@@ -184,7 +184,7 @@ class Runs:
         self.ended: list[RealRun] = []
         self.pool = Workers()
         self._executor = Executor(clusters=admission, local=self.pool)
-        self._directory = directory
+        self.directory = directory
         self._call_numbers = count(1)
         """Each call of ``execute`` takes a number, with which the names of its runs begin."""
 
@@ -222,7 +222,7 @@ class Runs:
         call_number = next(self._call_numbers)
         within_s = self.until - time.monotonic()
         jobs = [
-            standalone_job(spec, self._directory, f"{call_number:03d}-{name}", within_s=within_s)
+            standalone_job(spec, self.directory, f"{call_number:03d}-{name}", within_s=within_s)
             for name, spec in specs.items()
         ]
         start_order = jobs[::-1] if together > 1 and call_number % 2 == 1 else jobs
@@ -239,10 +239,10 @@ class Runs:
 
     def _collect_run(self, name: str, spec: RunSpec, result: Entry | JobError) -> RealRun:
         """Delete the node data of a run that has ended, and return what the run has shown."""
-        directory = self._directory / name
+        directory = self.directory / name
         node_data.delete(directory)
         if isinstance(result, Entry):
-            run = RealRun.of(result, self._directory)
+            run = RealRun.of(result, self.directory)
         elif result.at_start:
             run = RealRun(
                 spec, directory, failures=[Identity(NO_START)], why=result.message, is_doubtful=True
