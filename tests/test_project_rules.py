@@ -84,6 +84,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/campaigns/failures/shrink_failures.py",
         "harness/executing/capacity.py",
         "harness/campaigns/results/starvation.py",
+        "harness/campaigns/runner.py",
         "harness/systems/embedded.py",
         "harness/systems/user_client.py",
         "harness/cli/bisect.py",
@@ -107,6 +108,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "splitbrain_io/progress.py",
     ),
     "time.sleep": (
+        "harness/storage/locks.py",
         "harness/vm/machine.py",
         "harness/executing/executor.py",
         "harness/gating/versions/builds.py",

@@ -20,6 +20,7 @@ from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signatures
 from harness.executing.entries.journal_entry import BRIEF_MAX, Entry
 from harness.executing.entries.verdict_counts import LABELS, RunTally, Standing
+from harness.planning.traits import traits_of
 from harness.storage.json_file import read_json
 from harness.storage.run_ids import id_in_store
 from harness.storage.store import RESULTS_FILE, RUN_FILE
@@ -61,6 +62,10 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def id(self) -> str:
         return id_in_store(self.folder) if self.folder else ""
+
+    @property
+    def where(self) -> str:
+        return traits_of(self.env).where
 
     def with_failure(self, failure: str, title: str) -> Row:
         return replace(self, failures=(*self.failures, failure), text=self.text + words(f"{failure} {title}"))

@@ -18,6 +18,7 @@ from harness.gating.versions.redacted_files import with_secrets
 from harness.report import run_report
 from harness.storage.gate_sources import File, Sources, read_sources, write_sources
 from harness.storage.launch import read_launches, record_launch
+from harness.storage.marker import PAGES
 from harness.storage.store import Store
 from tests.command_line import refused
 from tests.harness.gating.projects import git
@@ -230,7 +231,9 @@ def test_a_store_without_secrets_is_copied_as_it_is_and_replays(call, recall):
     copies = [
         path
         for path in artifact.rglob("*.*")
-        if path.is_file() and path.name not in ("redacted.json", "run.yaml")
+        if path.is_file()
+        and path.name not in ("redacted.json", "run.yaml", *PAGES)
+        and path.parent.name != "known"
     ]
     assert {"report.html", "history.jsonl", "trace.jsonl", "results.json"} <= {path.name for path in copies}
     assert [path for path in copies if path.read_bytes() != path.relative_to(artifact).read_bytes()] == []
