@@ -27,6 +27,9 @@ from harness.storage import project_commit
 from harness.storage.store import Store
 from nemeses.fault import Fault
 
+HISTORY = ("first", "last", "failed_runs", "runs", "trend", "bisection")
+"""the fields of a ``Record`` to which any command adds"""
+
 
 @dataclass(frozen=True)
 class BaseHistory:
@@ -163,9 +166,18 @@ class KnownFailures:
             options={name: value for name, value in spec.options.items() if name != BREAKPOINTS.name},
         )
 
+    def _reload_histories(self) -> None:
+        """Take over what other commands, and the gate's other questions, have added to the store meanwhile."""
+        known = self.known
+        for stored in Known.load(known.store).records.values() if known.store else ():
+            record = known.records.setdefault(stored.id, stored)
+            for name in HISTORY:
+                setattr(record, name, getattr(stored, name))
+
     def remember(self, seen: Iterable[Sighting], runs: int, gate: Path) -> None:
         """Add what so many ``runs`` of the gate in this directory have shown to the store."""
         seen = list(seen)
+        self._reload_histories()
         sightings = Sightings(self.known)
         sightings.runs[self.system] = runs
         for failure, spec, _, failed_runs, is_on_base in seen:

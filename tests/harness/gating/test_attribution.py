@@ -356,6 +356,16 @@ def test_a_hunt_begins_with_fixed_failures_and_those_that_the_change_accepts(
 
 
 @pytest.mark.needs("git")
+def test_gates_that_overlap_keep_each_others_counts(repository):
+    history, *_ = repository
+    for attribution in [gate(Scripted(base="L"), history=history) for _ in range(2)]:
+        answer_to(attribution)
+        attribution.remember()
+    stored = Known.load(history.store).records[ID]
+    assert (stored.failed_runs, stored.runs) == (2, 2)
+
+
+@pytest.mark.needs("git")
 @pytest.mark.parametrize("is_accepted", [False, True])
 def test_a_failure_stays_fixed_although_the_change_reverts_its_file(repository, is_accepted):
     history, earlier, _ = repository
