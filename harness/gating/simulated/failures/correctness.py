@@ -307,6 +307,7 @@ def _undone(hunter: ChangeHunter) -> Iterator[Limitation]:
         could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
         if could_not_run and not is_rerun(entry.number):
             yield Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
+    yield from hunter.runner.failures.lapsed()
     yield from hunter.minimum.lack_of_runs(hunter.passed_runs, hunter.hunted_s, at_least=RUNS_MIN)
     # The invalid runs do not count against the change, because the base has their failures too.
     unknown_runs = hunter.scheduler.runs - hunter.valid_runs - hunter.invalid_runs
