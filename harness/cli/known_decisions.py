@@ -20,10 +20,11 @@ from harness.planning import working_build
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.report import run_report
-from harness.running.replay import in_original_directory, load_spec
+from harness.running.replay import in_original_directory, load_spec, moving_paths
 from harness.running.run import execute
 from harness.storage import project_commit
 from harness.storage.store import Store, short_path, utc_now
+from harness.storage.supplied_secrets import filled, require_variables
 from splitbrain_io.console import say
 from splitbrain_io.english import count, listing
 from splitbrain_io.progress import status_line
@@ -79,7 +80,8 @@ def _named(known: Known, store: Store, name: str) -> list[Record]:
             made_by = load_spec(directory)[1]
         except UsageError:
             raise UsageError(f"known accept: {error}") from None
-    with in_original_directory(made_by):
+    require_variables(directory)
+    with in_original_directory(made_by), moving_paths(filled):
         failures = remember_run(known, directory)
     if not failures:
         raise UsageError(f"known accept: the run {name} has no failure")

@@ -32,6 +32,7 @@ from harness.running.recording.fault_statistics import FAULT_EFFECT_CHECKER
 from harness.running.run import Recording
 from harness.storage import node_data
 from harness.storage.redaction import PLACEHOLDER
+from harness.storage.supplied_secrets import filled
 
 SIMULATED_LIMITS = Limits(real_s=60)
 SEEDS = 2**63
@@ -65,12 +66,13 @@ def reproducing(known: Known, record: Record) -> Iterator[RunSpec]:
     directory = known.root / reproducer.directory
     if not directory.is_dir():
         raise UsageError(f"the reproducer of failure {record.id} runs in {directory}, which does not exist")
-    if missing := dict.fromkeys(PLACEHOLDER.findall(msgspec.json.encode(reproducer.spec).decode())):
+    encoded = msgspec.json.encode(filled(msgspec.to_builtins(reproducer.spec)))
+    if missing := dict.fromkeys(PLACEHOLDER.findall(encoded.decode())):
         raise UsageError(
             f"the reproducer of failure {record.id} has secrets; set these variables: {', '.join(missing)}"
         )
     with working_in(directory):
-        spec, settings = reproducer.spec, project.load()
+        spec, settings = msgspec.json.decode(encoded, type=RunSpec), project.load()
         stated = {"bin": spec.bin} if spec.bin else {"system": spec.system}
         build = settings.fields({**stated, "exact": True}).get("build") if settings else None
         yield replace(spec, build=build or spec.build)

@@ -130,6 +130,16 @@ def test_a_record_of_an_earlier_release_learns_its_invariant_from_its_reproducer
     ]
 
 
+def test_a_run_of_an_artifact_gets_its_secrets_back(call, campaign, monkeypatch):
+    [run] = (campaign("first").directory / "runs").iterdir()
+    file = run / "run.yaml"
+    file.write_text(file.read_text().replace("rules.py:first", "REDACTED(DB_TOKEN)"))
+    Path("store/known").rename("today")
+    refused(call("known", "accept", str(run), "--because", "DB-1"), "DB_TOKEN")
+    monkeypatch.setenv("DB_TOKEN", "rules.py:first")
+    assert call("known", "accept", str(run), "--because", "DB-1").code == 0
+
+
 def test_what_names_no_failure_is_refused(call):
     assert call("known").out == "no known failures\n"
     assert json.loads(call("known", "--json").out) == []
