@@ -100,18 +100,18 @@ def _check_unpacked(path: Path, packed: int, unpacked: int) -> None:
         )
 
 
-def check_lines(path: Path) -> None:
+def check_lines(path: Path, *, may_be_list: bool = True) -> None:
     """Raise MalformedHistoryError if a file has a line that is too long. ``plain`` does that too."""
     with path.open("rb") as file:
-        for _ in _pieces(file, path):
+        for _ in _pieces(file, path, may_be_list=may_be_list):
             pass
 
 
-def _pieces(source: IO[bytes], path: Path) -> Iterator[bytes]:
+def _pieces(source: IO[bytes], path: Path, *, may_be_list: bool = True) -> Iterator[bytes]:
     """Yield a file's content. Raises MalformedHistoryError once a line, or a list's op, exceeds ``OP_BYTES_MAX``."""
     piece = source.read(PIECE_BYTES)
     is_binary = piece.startswith((ZIP, *DECOMPRESSORS))
-    is_list = unmarked(piece).lstrip()[:1] in b"[{(;#"
+    is_list = may_be_list and unmarked(piece).lstrip()[:1] in b"[{(;#"
     ends = (b"\n", b"\r", b"}") if is_list else (b"\n", b"\r")
     line, length = 1, 0
     while piece:

@@ -275,6 +275,10 @@ class Store:
             )
         if ID.fullmatch(text) and not Path(text).exists():
             return self._find_id(text)
+        if os.path.isfile(text):  # noqa: PTH113 (it never raises)
+            raise UsageError(
+                f"{text}: expected a run's directory, not a file; if it is an archive, unpack it first"
+            )
         what = "contains neither run.yaml nor campaign.json" if Path(text).is_dir() else "does not exist"
         raise UsageError(f"{text}: {what}; expected a run directory, a run's id, or `latest`")
 

@@ -108,6 +108,17 @@ def test_the_limit_of_a_line_holds_in_every_format(form, call, monkeypatch):
     refused(call("check", "h"), f"h:{form.count('\n')}:1", "line")
 
 
+def test_the_limit_of_a_line_holds_in_a_trace(call, monkeypatch):
+    monkeypatch.setattr(_plain, "OP_BYTES_MAX", 1 << 12)
+    monkeypatch.setattr(_plain, "PIECE_BYTES", 1 << 10)
+    Path("h").write_text("1 Call Write 3\n1 Return Write\n2 Call Read\n2 Return Read 3\n")
+    event = {"index": 0, "time": 0, "node": "n0", "kind": "note"}
+    Path("t").write_text(json.dumps(event | {"data": {"parts": [{}] * 900}}) + "\n")
+    assert call("check", "h", "--trace", "t").code == 0
+    Path("t").write_text(json.dumps(event | {"data": {"parts": [{}] * 1100}}) + "\n")
+    refused(call("check", "h", "--trace", "t"), "t:1:1", "line")
+
+
 @pytest.mark.parametrize("name", ["h.csv", "h.jsonl"])
 def test_the_number_of_fields_has_a_limit(name, call):
     op = {"process": 0, "type": "invoke", "f": "read"} | {f"metric_{n}": n for n in range(5000)}

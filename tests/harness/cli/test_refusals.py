@@ -185,6 +185,12 @@ def test_campaign_files(call: Call, text: str, words: list[str]) -> None:
     assert not Path("store").exists()
 
 
+@pytest.mark.parametrize("command", ["replay", "report"])
+def test_an_archive_must_be_unpacked(call: Call, command: str) -> None:
+    Path("run.tar.gz").write_bytes(b"\x1f\x8b")
+    refused(call(command, "run.tar.gz"), "run.tar.gz", "unpack")
+
+
 def test_not_text(call: Call) -> None:
     Path("c.yaml").write_bytes(b"name: c\nx: \xff\xfe\n")
     refused(call("run", "c.yaml"), "c.yaml:2", "UTF-8")
