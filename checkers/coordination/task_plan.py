@@ -6,7 +6,9 @@ checkers/coordination/tasks.py lists the operations, and has the rules.
 
 from __future__ import annotations
 
-from collections.abc import Container, Hashable, Iterator
+from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator
+from functools import cache, partial
+from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
 import msgspec
@@ -78,6 +80,8 @@ class Plan:
 
     def __init__(self) -> None:
         self._tasks: dict[Hashable, Planned] = {}
+        self._dependents: dict[Hashable, list[Hashable]] = {}
+        """task -> the tasks for which a request has named it as a dependency, whatever the outcome"""
         self._open_purges = 0
         """the purges that are in progress or have an unknown outcome"""
 
@@ -89,13 +93,20 @@ class Plan:
 
     def began(self, op: Op) -> None:
         for name, spec in new_tasks(op):
-            self[identity(name)].added_after.append(_names(op, spec, "after"))
+            self[identity(name)].added_after.append(after := _names(op, spec, "after"))
+            self._note_dependent(name, after)
             self._note_limits(op, name, {"backoff_ms": 0, **spec})
         if op.f == "edit":
             self._note_limits(op, op.key, _fields(op))
         self._open_purges += op.f == "purge"
         for switch, on in self._switches(op):
             switch.began(on=on)
+        if op.f in ("edit", "postpone"):
+            self._note_dependent(op.key, _added(op))
+
+    def _note_dependent(self, name: Any, after: Iterable[Hashable]) -> None:
+        for other in after:
+            self._dependents.setdefault(other, []).append(identity(name))
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         for switch, on in self._switches(invoke):
@@ -145,15 +156,21 @@ class Plan:
                 found.discard(other)
         return found
 
-    def is_in_cycle(self, name: Hashable, existing: Container[Hashable]) -> bool:
-        """Return whether a task depends on itself for certain, by way of ``existing`` tasks."""
-        todo = [name]
-        seen: set[Hashable] = set()
-        while todo:
-            found = {n for n in self.required(todo.pop()) - seen if n in existing and not self.is_reused(n)}
-            seen |= found
-            todo += found
-        return name in seen
+    def in_cycles(self, names: Collection[Hashable], existing: Container[Hashable]) -> set[Hashable]:
+        """Return those of the tasks that depend on themselves for certain, by way of ``existing`` tasks."""
+        if self._dependents.keys().isdisjoint(names):
+            return set()
+
+        def required(name: Hashable) -> list[Hashable]:
+            return [other for other in self.required(name) if other in existing and not self.is_reused(other)]
+
+        # A cycle lies both before and after its tasks, so it is enough to search the smaller side.
+        region = _shorter(_reached(names, required), _reached(names, lambda n: self._dependents.get(n, ())))
+        try:
+            TopologicalSorter({name: required(name) for name in region}).prepare()
+        except CycleError:
+            return {name for name in names if name in _reached(required(name), required)}
+        return set()
 
     # --- possibly ---------------------------------------------------------------------------------------------
 
@@ -173,15 +190,21 @@ class Plan:
 
         With ``by_reuse``, a name that may stand for two tasks counts too.
         """
-        todo, seen = [name], {name}
-        while todo:
-            task = self[name := todo.pop()]
-            if task.may_fail or task.cancelled.tried(on=True) or (by_reuse and self.is_reused(name)):
-                return True
-            found = self.possible(name, ever=True) - seen
-            seen |= found
-            todo += found
-        return False
+        before = _reached([name], lambda other: self.possible(other, ever=True))
+        return any(self._may_stop_itself(other, by_reuse=by_reuse) for other in before)
+
+    def all_that_may_stop(self) -> set[Hashable]:
+        """Return each task for which ``may_stop`` holds."""
+        possible = cache(partial(self.possible, ever=True))
+
+        def waiting(name: Hashable) -> list[Hashable]:
+            return [other for other in self._dependents.get(name, ()) if name in possible(other)]
+
+        return set(_reached([name for name in self._tasks if self._may_stop_itself(name)], waiting))
+
+    def _may_stop_itself(self, name: Hashable, *, by_reuse: bool = True) -> bool:
+        task = self[name]
+        return task.may_fail or task.cancelled.tried(on=True) or (by_reuse and self.is_reused(name))
 
     def may_be_purged(self, name: Hashable) -> bool:
         """Return whether a purge may have removed a task, provided that the task was finished."""
@@ -196,12 +219,35 @@ class Plan:
         return len(self[name].added_after) > 1 and self.may_be_purged(name)
 
 
+def _reached(
+    start: Iterable[Hashable], following: Callable[[Hashable], Iterable[Hashable]]
+) -> Iterator[Hashable]:
+    """Yield the tasks in ``start`` and all that follow them, each once."""
+    todo, seen = [*start], set()
+    while todo:
+        if (name := todo.pop()) not in seen:
+            seen.add(name)
+            yield name
+            todo += following(name)
+
+
+def _shorter(*walks: Iterator[Hashable]) -> list[Hashable]:
+    """Advance the walks in turn, and return the tasks of the first that ends."""
+    found: list[list[Hashable]] = [[] for _ in walks]
+    while True:
+        for walk, names in zip(walks, found, strict=True):
+            try:
+                names.append(next(walk))
+            except StopIteration:
+                return names
+
+
 def new_tasks(op: Op) -> list[tuple[Any, dict[str, Any]]]:
     """Return the name and the fields of each task that an invocation adds."""
     if op.f == "add":
         return [(op.key, op.value if isinstance(op.value, dict) else {"after": op.value})]
     specs = _fields(op).get("tasks", ()) if op.f in ("create", "postpone") else ()
-    if not isinstance(specs, list | tuple) or not all(isinstance(s, dict) and "name" in s for s in specs):
+    if not isinstance(specs, (list, tuple)) or not all(isinstance(s, dict) and "name" in s for s in specs):
         raise MalformedHistoryError(
             f"op {op.index}: expected `tasks` to be a list of maps, each with a name, got {specs!r}"
         )
@@ -211,7 +257,7 @@ def new_tasks(op: Op) -> list[tuple[Any, dict[str, Any]]]:
 def listed(op: Op, fields: dict[str, Any], field: str) -> list[Any]:
     """Return a field that is a list of tasks, or is missing."""
     names = fields.get(field)
-    if not isinstance(names, list | tuple | None):
+    if not isinstance(names, (list, tuple)) and names is not None:
         raise MalformedHistoryError(f"op {op.index}: expected `{field}` to be a list of tasks, got {names!r}")
     return list(names or ())
 

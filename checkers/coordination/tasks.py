@@ -612,8 +612,9 @@ class Tasks(Running):
         if invoke.f in ("cancel", "purge"):
             self._check_removal(invoke, begin, op, end, accepted)
         elif invoke.f != "add":
+            in_cycles = self._plan.in_cycles([identity(task.name) for task in changed], self._open_tasks)
             for task in changed:
-                if self._plan.is_in_cycle(identity(task.name), self._open_tasks):
+                if identity(task.name) in in_cycles:
                     self._report(
                         "cycle-accepted",
                         task,
@@ -683,7 +684,10 @@ class Tasks(Running):
             **({"changes_of_plan": self._changes} if self._changes else {}),
         }
         why = "" if self._claimed else "no task was claimed"
-        left = [_name(task) for task in self._open_tasks.values() if not self._may_be_finished(task)]
+        stopped = self._plan.all_that_may_stop()
+        left = [
+            _name(task) for name, task in self._open_tasks.items() if not task.endings and name not in stopped
+        ]
         if self._claimed and self._final and left and not self._given_up:
             why = f"{count(len(left), 'task')} had no result at the end of the run ({listing(left, 3)})"
         if self._reused:
