@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,7 @@ lazy from checkers.formats import _layout, _times
 Record = dict[str, Any]
 
 OPTION = "fields"
+_STANDARD = frozenset(FIELDS)
 FINAL = "final?"
 """Maelstrom's mark of the last reads"""
 SEEKS = frozenset(f"seek{gap}to{gap}beginning{mark}" for gap in "-_" for mark in ("?", ""))
@@ -139,7 +141,7 @@ class Fields:
 
     def lists_of_ops(self, record: Any) -> list[str]:
         """If ``record`` is not an op, name its longest list of maps, and the lists with the same fields."""
-        if not isinstance(record, dict) or any(role_of(name) in ("process", "f") for name in record):
+        if not isinstance(record, dict) or _are_of_an_op(tuple(record)):
             return []
         lists = {
             name: {field for item in items for field in item}
@@ -192,6 +194,9 @@ class Fields:
 
     def known(self, form: Mapping[str, Any]) -> dict[str, Any]:
         """Rename a record's fields and drop the unknown ones. Raises NotAnOpError if two map to the same name."""
+        if not self._renames and _STANDARD.issuperset(form):
+            self.met.update(form)
+            return dict(form)
         found: dict[str, Any] = {}
         others = {}
         for name, item in form.items():
@@ -298,6 +303,11 @@ class Fields:
         """Return whether the field ``name`` has values, but only in ops that have no ``role``."""
         having = [record for record in self.passed.get(name, ()) if record[name] is not None]
         return bool(having) and all(record.get(role) is None for record in having)
+
+
+@lru_cache(maxsize=256)
+def _are_of_an_op(names: tuple[str, ...]) -> bool:
+    return any(role_of(name) in ("process", "f") for name in names)
 
 
 def is_time(value: Any) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -33,7 +34,10 @@ def flattened(records: Sequence[Record], named: Named) -> list[Record]:
     found = list(records)
     for _ in range(DEPTH_MAX):
         opened = {
-            name for record in found for name, value in record.items() if _has_parts(name, value, named)
+            name
+            for record in found
+            for name, value in record.items()
+            if isinstance(value, dict) and _has_parts(name, value, named)
         }
         if not opened:
             break
@@ -48,9 +52,7 @@ def flattened(records: Sequence[Record], named: Named) -> list[Record]:
     return found
 
 
-def _has_parts(name: str, value: Any, named: Named) -> bool:
-    if not isinstance(value, dict):
-        return False
+def _has_parts(name: str, value: Record, named: Named) -> bool:
     if (is_opened := any(other.startswith(f"{name}.") for other in named)) or name in named:
         return is_opened
     leaf = spelled(name.rpartition(".")[2])
@@ -90,12 +92,12 @@ def guessed(records: Sequence[Record], named: Named) -> dict[str, str | None]:
 
     Two fields get the same role only if no record has both, except for ``type``.
     """
-    values: dict[str, dict[str, Any]] = {}
+    values: dict[str, dict[str, Any]] = defaultdict(dict)
     for record in records:
         for name, value in record.items():
-            seen = values.setdefault(name, {})
-            if value is not None and len(seen) < DISTINCT_MAX:
-                seen.setdefault(repr(value), as_integer(value))
+            seen = values[name]
+            if value is not None and len(seen) < DISTINCT_MAX and (text := repr(value)) not in seen:
+                seen[text] = as_integer(value)
     roles = {name: role for name, role in named.items() if name in values}
     guesses = {name: _role(name, [*seen.values()]) for name, seen in values.items() if name not in named}
     if "call" in guesses.values() and "return" not in {*guesses.values(), *roles.values()}:
@@ -125,7 +127,7 @@ def normalize_ids(records: Sequence[Record], roles: Named) -> None:
     """
     for name, role in roles.items():
         for record in records if role in IDENTIFYING else ():
-            if isinstance(record.get(name), float | list):
+            if isinstance(record.get(name), (float, list)):
                 value = as_integer(record[name])
                 record[name] = str(value) if role == "process" and type(value) is not int else value
 
@@ -181,6 +183,8 @@ def _time_role(parents: Sequence[str], last: str, values: Sequence[Any]) -> str 
 
 def _settle_expected(records: Sequence[Record], roles: dict[str, str | None], named: Named) -> None:
     """Keep the role ``expected`` for fields of a cas. Elsewhere ``old`` is a result, and ``from`` is unknown."""
+    if "expected" not in roles.values():
+        return
     fs = [name for name, role in roles.items() if role == "f"]
     swaps = [record for record in records if any(usual(str(record.get(f))) == "cas" for f in fs)]
     for name in [name for name, role in roles.items() if role == "expected" and name not in named]:

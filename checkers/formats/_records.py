@@ -11,9 +11,13 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import groupby, product
 from pathlib import Path
-from typing import Any, NamedTuple
+from types import NoneType
+from typing import Any
+
+import msgspec
 
 from checkers.columns import TYPES, History
 from checkers.formats import _layout, _times
@@ -21,10 +25,10 @@ from checkers.formats._errors import ambiguous, fail_at
 from checkers.formats._fields import SEPARATOR, Fields, NotAnOpError
 from checkers.formats._forms import op_of
 from checkers.formats._layout import Record
-from checkers.formats._rows import Rows
+from checkers.formats._rows import packed
 from checkers.formats._unread import proposed_types
 from checkers.formats._vocabulary import ABSENT, FIELDS, FLAGS, OUTCOMES, RETURN, UNCLEAR, sense_of, time_of
-from checkers.history import NEMESIS, MalformedHistoryError
+from checkers.history import NEMESIS
 from checkers.synonyms import spelled, usual
 from checkers.unused import INVALID, VALID, Options, Then, Unused, flags
 
@@ -42,7 +46,28 @@ _ROUNDED = re.compile(r"[\d.]{1,16}E\+\d+")
 _GROUPED = re.compile(r"[1-9]\d{0,2}[.,]\d{3}")
 
 
-class Event(NamedTuple):
+class Entry(msgspec.Struct, gc=False):
+    """A record from ``line``, the usual name of its ``function``, and the value of its field with each role."""
+
+    line: int
+    record: Record
+    function: str
+    index: Any
+    process: Any
+    f: Any
+    key: Any
+    node: Any
+    id: Any
+    call: Any
+    value: Any
+    argument: Any
+    expected: Any
+    output: Any
+    found: Any
+    error: Any
+
+
+class Event(msgspec.Struct, gc=False):
     """An op in the standard fields, from ``line``. ``operation`` is the same for an invocation and its completion."""
 
     line: int
@@ -64,7 +89,7 @@ def read(path: Path, lines: Iterable[tuple[int, Any]], fields: Fields) -> Histor
     roles = _layout.guessed(records, {**fields.named, **joined})
     _layout.normalize_ids(records, roles)
     reader = _Reader(path, fields, roles)
-    return reader.history([(line, record) for (line, _), record in zip(numbered, records, strict=True)])
+    return reader.history(reader.entries([line for line, _ in numbered], records))
 
 
 def _unwrapped(lines: Iterable[tuple[int, Any]], fields: Fields) -> Iterator[tuple[int, Any]]:
@@ -73,7 +98,9 @@ def _unwrapped(lines: Iterable[tuple[int, Any]], fields: Fields) -> Iterator[tup
         if names := fields.lists_of_ops(record):
             fields.around(record, names)
             fields.is_split |= len(names) > 1
-        yield from ((line, one) for name in names for one in record[name]) if names else [(line, record)]
+            yield from ((line, one) for name in names for one in record[name])
+        else:
+            yield line, record
 
 
 class _Reader:
@@ -82,6 +109,14 @@ class _Reader:
         self._names: dict[str | None, list[str]] = {}
         for name, role in roles.items():
             self._names.setdefault(role, []).append(name)
+        self._leaves = {name: spelled(name.rpartition(".")[2]) for name in self._names.get("type", ())}
+        """the fields with the role ``type``, and the last part of their names"""
+        self._has_argument_list = any(
+            _ARGUMENTS.search(spelled(name)) for name in self._names.get("value", ())
+        )
+        self._copied = [role for role in ("index", "process", "f", "key", "node") if role in self._names]
+        self._outcome = cache(self._interpret)
+        self._invokes = cache(lambda word: fields.types.get(word, OUTCOMES.get(spelled(word))) == "invoke")
         self._unused: dict[str, Unused] = {}
         self._idle_flags: set[str] = set()
         self._written: set[str] = set()
@@ -90,29 +125,41 @@ class _Reader:
         self._types: dict[str, str] = {}
         self._notes: tuple[str, ...] = ()
 
-    def history(self, lines: Sequence[tuple[int, Record]]) -> History:
+    def entries(self, lines: Sequence[int], records: Sequence[Record]) -> list[Entry]:
+        """Look up the roles of each record."""
+        columns = {role: self._column(records, role) for role in Entry.__struct_fields__[3:]}
+        function = cache(lambda name: usual(self._fields.functions.get(name) or name))
+        functions = map(function, map(str, columns["f"]))
+        return [*map(Entry, lines, records, functions, *columns.values(), strict=True)]
+
+    def _column(self, records: Sequence[Record], role: str) -> list[Any]:
+        """Return each record's value of the field with this role. Of several, prefer one that is not empty."""
+        found: list[Any] = [None] * len(records)
+        for name in self._names.get(role, ()):
+            found = [
+                value if (old is None or old == "") and (value := record.get(name)) is not None else old
+                for old, record in zip(found, records, strict=True)
+            ]
+        return found
+
+    def history(self, entries: Sequence[Entry]) -> History:
         fields = self._fields
-        self._require(lines, "f", "type", "call")
-        is_whole = not any(self._is_invocation(r) and not self._is_marker(r, is_whole=True) for _, r in lines)
+        self._require(entries, "f", "type", "call")
+        is_whole = not any(self._is_invocation(e) and not self._is_marker(e, is_whole=True) for e in entries)
         if is_whole or (fields.is_split and "time" not in self._names):
-            self._require(lines, "call")
-            self._require(lines, "return")
-        ops = [(line, record) for line, record in lines if not self._is_marker(record, is_whole=is_whole)]
-        fields.markers += len(lines) - len(ops)
-        if ops and ops[0][1] is not lines[0][1]:
-            fields.around(lines[0][1])
+            self._require(entries, "call")
+            self._require(entries, "return")
+        ops = [entry for entry in entries if not self._is_marker(entry, is_whole=is_whole)]
+        fields.markers += len(entries) - len(ops)
+        if ops and ops[0] is not entries[0]:
+            fields.around(entries[0].record)
         self._survey(ops)
         events = self._of_operations(ops) if is_whole else self._of_events(ops)
         fields.filled = {"process", "output"} - self._names.keys()
-        lanes = is_whole or "id" in self._names
-        rows = Rows(fields=fields)
         fields.translated(self._roles)
-        for event in self._in_lanes(events) if lanes else events:
-            try:
-                rows.add(op_of(event.form, len(rows), fields))
-            except (NotAnOpError, MalformedHistoryError) as e:
-                fail_at(self._path, event.line, str(e))
-        history = rows.history()
+        if is_whole or "id" in self._names:
+            self._put_in_lanes(events)
+        history = self._packed(events)
         roles = {name: role for name, role in self._roles.items() if name != role or name not in FIELDS}
         guesses = {name: role for name, role in roles.items() if name != role and name not in fields.named}
         history.notes = (f"fields (guessed): {json.dumps(guesses, ensure_ascii=False)}",) if guesses else ()
@@ -125,10 +172,20 @@ class _Reader:
             history.form = ", one record per operation"
         return history
 
-    def _require(self, lines: Sequence[tuple[int, Record]], *roles: str) -> None:
+    def _packed(self, events: Sequence[Event]) -> History:
+        ops = []
+        for number, event in enumerate(events):
+            try:
+                ops.append(op_of(event.form, number, self._fields))
+            except NotAnOpError as e:
+                fail_at(self._path, event.line, str(e))
+        return packed(ops, lambda number, error: fail_at(self._path, events[number].line, str(error)))
+
+    def _require(self, entries: Sequence[Entry], *roles: str) -> None:
         """Reject a file that has none of these roles, and propose the fields for a call and a return."""
         if any(role in self._names for role in roles):
             return
+        lines = [(entry.line, entry.record) for entry in entries]
         self._reject_unreadable_times(lines)
         names = {name: item for _, record in lines[::-1] for name, item in record.items() if item}
         rest = {name: item for name, item in names.items() if self._roles.get(name, "time") == "time"}
@@ -160,93 +217,77 @@ class _Reader:
                 ):
                     fail_at(self._path, line, _times.unreadable(name, item))
 
-    def _get(self, record: Record, role: str) -> Any:
-        """Return the value of the record's field with this role. Of several, prefer one that is not empty."""
-        found = None
-        for name in self._names.get(role, ()):
-            if (value := record.get(name)) is not None:
-                if value != "":
-                    return value
-                found = value
-        return found
+    def _has(self, entry: Entry, role: str) -> bool:
+        return role in self._names and not entry.record.keys().isdisjoint(self._names[role])
 
-    def _has(self, record: Record, role: str) -> bool:
-        return not record.keys().isdisjoint(self._names.get(role, ()))
-
-    def _f(self, record: Record) -> str:
-        name = str(self._get(record, "f"))
-        return usual(self._fields.functions.get(name) or name)
-
-    def _is_marker(self, record: Record, *, is_whole: bool) -> bool:
+    def _is_marker(self, entry: Entry, *, is_whole: bool) -> bool:
         """Return whether a record, such as a header, says at most one of who, what, to which key, and when."""
-        said = {role for role in ("process", "f", "key", "call", "id") if self._get(record, role) is not None}
+        if entry.process is not None and (entry.f is not None or not is_whole):
+            return False
+        said = {role for role in ("process", "f", "key", "call", "id") if getattr(entry, role) is not None}
         least = min(2, len(self._names.keys() & {"process", "f", "key", "call"}))
         if is_whole:
             return len(said - {"id"}) < least
-        words = {OUTCOMES.get(spelled(record.get(name))) for name in self._names.get("type", ())}
+        words = {OUTCOMES.get(spelled(entry.record.get(name))) for name in self._leaves}
         is_anonymous = not self._names.keys() & {"process", "id"}
         is_event = words & {"invoke", "ok", "fail", RETURN} and (is_anonymous or said & {"f", "key"})
-        return not (is_event or said & {"process", "id"} or (is_anonymous and "f" in said))
+        return not (is_event or "id" in said or (is_anonymous and "f" in said))
 
-    def _is_invocation(self, record: Record) -> bool:
-        words = (str(record.get(name)).lower() for name in self._names.get("type", ()))
-        return any(self._fields.types.get(word, OUTCOMES.get(spelled(word))) == "invoke" for word in words)
+    def _is_invocation(self, entry: Entry) -> bool:
+        return True in [self._invokes(str(entry.record.get(name)).lower()) for name in self._leaves]
 
-    def _survey(self, lines: Sequence[tuple[int, Record]]) -> None:
+    def _survey(self, ops: Sequence[Entry]) -> None:
         """Find what was written and the flags that only a cas sets, and reject unknown words for outcomes."""
-        records = [record for _, record in lines]
-        self._written = {
-            v for r in records if self._f(r) != "read" and isinstance(v := self._get(r, "value"), str)
-        }
-        swaps = any(self._f(record) == "cas" for record in records)
-        for name in self._names.get("type", ()) if swaps else ():
-            if not any(record.get(name) for record in records if self._f(record) != "cas"):
+        self._written = {op.value for op in ops if op.function != "read" and isinstance(op.value, str)}
+        for name in self._leaves if any(op.function == "cas" for op in ops) else ():
+            if not any(op.record.get(name) for op in ops if op.function != "cas"):
                 self._idle_flags.add(name)
-        words = [(self._f(r), word) for r in records for word in self._words(r, self._f(r))]
+        words = [(op.function, word) for op in ops for word in self._words(op, op.function)]
         self._confirmed = {f for f, word in words if word == "true" or OUTCOMES.get(word) == "ok"} - {"read"}
         if unknown := proposed_types((word for _, word in words), self._fields.types):
             option = flags({"types": self._fields.types}, {"types": unknown})
             what = "`ok` if an operation took effect, `fail` if it did not, and `info` if it may have"
-            fail_at(self._path, lines[0][0], f"unknown outcomes; use {option}, with {what}")
+            fail_at(self._path, ops[0].line, f"unknown outcomes; use {option}, with {what}")
 
     # --- outcomes
 
-    def _words(self, record: Record, f: str) -> Iterator[str]:
-        """Yield the words by which a record describes its outcome."""
-        for name in self._names.get("type", ()):
-            word, leaf = record.get(name), spelled(name.rpartition(".")[2])
+    def _words(self, entry: Entry, f: str) -> tuple[str, ...]:
+        """Return the words by which a record describes its outcome."""
+        words: tuple[str, ...] = ()
+        for name, leaf in self._leaves.items():
+            word = entry.record.get(name)
             if word is None or word == "" or (name in self._idle_flags and f != "cas"):
                 continue
-            if leaf in FLAGS and not isinstance(word, str):
-                yield "true" if word else "false"
+            if not isinstance(word, str) and leaf in FLAGS:
+                words += ("true" if word else "false",)
             elif isinstance(word, bool) and leaf in OUTCOMES:  # such as "timeout": true
-                yield from [leaf] if word else []
+                words += (leaf,) if word else ()
             else:
-                yield str(word).lower()
-        answer = self._get(record, "output" if "output" in self._names else "value")
-        is_word = isinstance(answer, str) and answer not in self._written
-        is_mapped = is_word and f != "read" and answer and answer.lower() in self._fields.types
-        if is_mapped or (is_word and OUTCOMES.get(spelled(answer)) in ("fail", "info", ABSENT, UNCLEAR)):
-            yield answer.lower()
-        elif is_word and re.match(r"(?i:err(or)?)(\b|[A-Z_])", answer):
-            yield answer.lower() if answer.lower() in self._fields.types else "error"
+                words += (str(word).lower(),)
+        answer = entry.output if "output" in self._names else entry.value
+        if not isinstance(answer, str) or answer in self._written:
+            return words
+        is_mapped = f != "read" and answer and answer.lower() in self._fields.types
+        if is_mapped or OUTCOMES.get(spelled(answer)) in ("fail", "info", ABSENT, UNCLEAR):
+            return (*words, answer.lower())
+        if re.match(r"(?i:err(or)?)(\b|[A-Z_])", answer):
+            return (*words, answer.lower() if answer.lower() in self._fields.types else "error")
+        return words
 
-    def _outcome(self, record: Record, f: str) -> str:
+    def _interpret(self, f: str, words: tuple[str, ...], error: str, *, is_absent: bool) -> str:
         """Return the type of a completion; ``ABSENT`` if it found no value, and ``false`` if it did not apply."""
         kinds = {}
-        for word in self._words(record, f):
+        for word in words:
             kind = self._fields.types.get(word) or {"true": RETURN, "false": word}.get(word)
             if kind is None and (kind := OUTCOMES[spelled(word)]) in TYPES and kind != word:
                 self._types[word] = kind
             kinds[ABSENT if (word, kind, f) == ("false", "ok", "read") else kind] = word
-        error = self._get(record, "error")
-        word = str(error).lower()
-        if error and not kinds.keys() & ({"fail", "info"} if word in self._fields.types else {*TYPES}):
-            kind = self._fields.types.get(word) or OUTCOMES.get(spelled(word), UNCLEAR)
+        if error and not kinds.keys() & ({"fail", "info"} if error in self._fields.types else {*TYPES}):
+            kind = self._fields.types.get(error) or OUTCOMES.get(spelled(error), UNCLEAR)
             if kind != "ok":
                 kinds.pop("false", None)
-                kinds[kind if kind in (*TYPES, ABSENT) else UNCLEAR] = word
-        if self._get(record, "found") is False and f == "read":
+                kinds[kind if kind in (*TYPES, ABSENT) else UNCLEAR] = error
+        if is_absent and f == "read":
             kinds.pop("false", None)
             kinds[ABSENT] = ""
         if not kinds and f in self._confirmed:
@@ -274,69 +315,75 @@ class _Reader:
 
     # --- ops
 
-    def _form(self, record: Record, kind: str, value: Any) -> Record:
-        form = {name: item for name, item in record.items() if name not in self._roles}
-        if self._f(record) != "cas":  # a condition of another function is an unread field
-            form |= {name: record[name] for name in self._names.get("expected", ()) if record.get(name)}
-        for role in ("index", "process", "f", "key", "node"):
-            if (item := self._get(record, role)) is not None:
+    def _form(self, entry: Entry, kind: str, value: Any) -> Record:
+        record, form = entry.record, {}
+        if not record.keys() <= self._roles.keys():
+            form = {name: item for name, item in record.items() if name not in self._roles}
+        if "expected" in self._names and entry.function != "cas":  # another function's condition is unread
+            form |= {name: record[name] for name in self._names["expected"] if record.get(name)}
+        for role in self._copied:
+            if (item := getattr(entry, role)) is not None:
                 form[role] = str(item) if role == "f" else item
-        if "key" in form and "key-part" in self._names:
+        if "key-part" in self._names and "key" in form:
             form["key"] = json.dumps([*map(record.get, self._names["key-part"]), form["key"]])
-            if kind != "invoke" and not self._has(record, "key-part"):
+            if kind != "invoke" and not self._has(entry, "key-part"):
                 del form["key"]  # the invocation has the whole key
-        if kind != "invoke" and (error := self._get(record, "error")):
-            form["error"] = error
-        return {**form, "type": kind, "value": value}
+        if entry.error and kind != "invoke":
+            form["error"] = entry.error
+        form["type"], form["value"] = kind, value
+        return form
 
-    def _request(self, record: Record, f: str) -> Any:
-        value = self._get(record, "value")
-        is_list = any(_ARGUMENTS.search(spelled(name)) for name in self._names.get("value", ()))
-        if arguments := [record.get(name) for name in self._names.get("argument", ())]:
+    def _request(self, entry: Entry, f: str) -> Any:
+        value, has_arguments = entry.value, "argument" in self._names
+        if has_arguments:
+            arguments = [*map(entry.record.get, self._names["argument"])]
             # Except in a cas, the spare fields are empty or zero.
-            value = arguments if f == "cas" else [*filter(None, arguments)] or [self._get(record, "argument")]
-        if (is_list or arguments) and isinstance(value, list) and len(value) < 2:
+            value = arguments if f == "cas" else [*filter(None, arguments)] or [entry.argument]
+        if (self._has_argument_list or has_arguments) and isinstance(value, list) and len(value) < 2:
             value = value[0] if value else None
         if (
             f == "cas"
             and "expected" in self._names
-            and (self._has(record, "expected") or not isinstance(value, list))
+            and (self._has(entry, "expected") or not isinstance(value, list))
         ):
-            return [self._get(record, "expected"), value]
+            return [entry.expected, value]
         return value
 
-    def _completion(self, record: Record, f: str) -> Record:
-        kind, answer = self._outcome(record, f), self._get(record, "output")
-        if answer is None and f in ("contains", "delete") and (f == "contains" or self._get(record, "found")):
-            answer = self._get(record, "found")
-        if answer is None and not self._has(record, "output"):
+    def _completion(self, entry: Entry, f: str) -> Record:
+        words, error = self._words(entry, f), str(entry.error).lower() if entry.error else ""
+        kind, answer = self._outcome(f, words, error, is_absent=entry.found is False), entry.output
+        if answer is None and f in ("contains", "delete") and (f == "contains" or entry.found):
+            answer = entry.found
+        if answer is None and not self._has(entry, "output"):
             # Where updates of this kind return something, a missing result is nil. Else the value is the result.
             is_nil = f in ("write", "append") and "output" in self._names
-            answer = None if is_nil else self._request(record, f)
-        is_flagged = f in ("cas", "contains") and "true" in self._words(record, f)
-        if is_flagged and not isinstance(self._get(record, "output"), bool):
+            answer = None if is_nil else self._request(entry, f)
+        if f in ("cas", "contains") and "true" in words and not isinstance(entry.output, bool):
             answer = True
         if kind in (ABSENT, "false"):
             kind, answer = "ok", False if kind == "false" or f == "contains" else None
-        return self._form(record, kind, answer if kind == "ok" else self._request(record, f))
+        return self._form(entry, kind, answer if kind == "ok" else self._request(entry, f))
 
-    def _clock(self, ops: Sequence[tuple[int, Record]], *roles: str) -> list[list[int | None]]:
-        """Return each record's times with these roles, in nanoseconds."""
-        units = {name: (time_of(name.rpartition(".")[2]) or (0, None))[1] for name in self._roles}
-        given = [
-            [
-                next((n for n in self._names.get(role, ()) if record.get(n) not in NEVER), None)
-                for role in roles
-            ]
-            for _, record in ops
+    def _clock(self, ops: Sequence[Entry], *roles: str) -> list[list[int | None]]:
+        """Return each record's times with these roles, in nanoseconds, as a list for each role."""
+        fields = [
+            (
+                place,
+                [(name, (time_of(name.rpartition(".")[2]) or (0, None))[1]) for name in self._names[role]],
+            )
+            for place, role in enumerate(roles)
+            if role in self._names
         ]
-        times, texts = [], []
-        for (line, record), names in zip(ops, given, strict=True):
-            for name in filter(None, names):
-                if (time := _times.parsed(record[name], units[name])) is None:
-                    fail_at(self._path, line, _times.unreadable(name, record[name]))
-                times.append(time)
-                texts.append((line, record[name]))
+        times, texts, places = [], [], []
+        for (number, op), (place, names) in product(enumerate(ops), fields):
+            for name, unit in names:
+                if (text := op.record.get(name)) not in NEVER:
+                    if (time := _times.parsed(text, unit)) is None:
+                        fail_at(self._path, op.line, _times.unreadable(name, text))
+                    times.append(time)
+                    texts.append((op.line, text))
+                    places.append((place, number))
+                    break
         grouped = [(line, text) for line, text in texts if isinstance(text, str) and _GROUPED.fullmatch(text)]
         integers = sum(type(text) is int for _, text in texts)
         # Only a time such as 0,250 or 1,5 would show that the comma is a decimal point.
@@ -351,8 +398,8 @@ class _Reader:
             self._notes = (f"times such as {texts[0][1]} are read as {unit}",)
             times = dates or times
         is_cut = decimals == _times.SHOWN_DECIMALS
-        counts = Counter(time.number for time in times)
-        for (line, text), (number, _) in zip(texts, times, strict=True):
+        counts = Counter([time.number for time in times])
+        for (line, text), (number, _) in zip(texts, times, strict=True) if len(counts) < len(times) else ():
             if counts[number] > 1 and (is_cut or _ROUNDED.fullmatch(str(number))):
                 kind = "a date that a spreadsheet has rounded" if is_cut else "rounded"
                 what = f"the time {text} repeats and seems to be {kind}; export it with all of its digits"
@@ -361,70 +408,70 @@ class _Reader:
                 what += f", or pass {option} if the lines are in real-time order" if "time" in roles else ""
                 fail_at(self._path, line, what)
         try:
-            found = iter(_times.nanoseconds(times))
+            found = _times.nanoseconds(times)
         except ValueError as e:
             fail_at(self._path, 1, str(e))
-        return [[None if name is None else next(found) for name in names] for names in given]
+        columns: list[list[int | None]] = [[None] * len(ops) for _ in roles]
+        for (place, number), nanoseconds in zip(places, found, strict=True):
+            columns[place][number] = nanoseconds
+        return columns
 
-    def _of_events(self, ops: Sequence[tuple[int, Record]]) -> list[Event]:
+    def _of_events(self, ops: Sequence[Entry]) -> list[Event]:
         """Translate records that are invocations and completions. A completion needs only its process or its id."""
         events: list[Event] = []
-        opened: dict[Any, tuple[Record, Event]] = {}
-        clock = self._clock(ops, "time", "call", "return")
-        for (line, record), (time, call, returned) in zip(ops, clock, strict=True):
-            who = repr((self._get(record, "process"), self._get(record, "id")))
-            if self._is_invocation(record):
-                event = Event(
-                    line, len(events), self._form(record, "invoke", self._request(record, self._f(record)))
-                )
-                opened[who] = record, event
-                opened[repr((None, self._get(record, "id")))] = record, event
+        opened: dict[tuple[str, str], tuple[Entry, Event]] = {}
+        for op, time, call, returned in zip(ops, *self._clock(ops, "time", "call", "return"), strict=True):
+            who = repr(op.process), repr(op.id)
+            if self._is_invocation(op):
+                event = Event(op.line, len(events), self._form(op, "invoke", self._request(op, op.function)))
+                opened[who] = opened[repr(None), who[1]] = op, event
                 moment = call if time is None else time
             else:
-                asked, begun = opened.pop(who, (record, None))
-                form = self._completion(record, self._f(asked if self._get(record, "f") is None else record))
-                known: Record = (
-                    {} if begun is None else {n: begun.form[n] for n in ("process", "f") if n in begun.form}
-                )
-                event = Event(line, None if begun is None else begun.operation, {**known, **form})
+                asked, begun = opened.pop(who, (op, None))
+                form = self._completion(op, (asked if op.f is None else op).function)
+                for name in ("process", "f"):
+                    if name not in form and begun is not None and name in begun.form:
+                        form[name] = begun.form[name]
+                event = Event(op.line, None if begun is None else begun.operation, form)
                 moment = returned if time is None else time
             if moment is not None:
                 event.form["time"] = moment
             events.append(event)
         return events
 
-    def _of_operations(self, ops: Sequence[tuple[int, Record]]) -> list[Event]:
+    def _of_operations(self, ops: Sequence[Entry]) -> list[Event]:
         """Translate records that are whole operations, and put their invocations and completions in order."""
         events = []
-        paired = (
-            all(isinstance(self._get(record, "value"), list) for _, record in ops)
-            and "key" not in self._names
-        )
-        for number, ((line, record), (call, returned)) in enumerate(
-            zip(ops, self._clock(ops, "call", "return"), strict=True)
-        ):
-            f = self._f(record)
-            request, done = self._request(record, f), self._completion(record, f)
+        ranks: list[Any] = [0] * len(ops)
+        paired = "key" not in self._names and all(isinstance(op.value, list) for op in ops)
+        timed = zip(ops, *self._clock(ops, "call", "return"), strict=True)
+        for number, (op, call, returned) in enumerate(timed):
+            line, f = op.line, op.function
+            request, done = self._request(op, f), self._completion(op, f)
             if call is None:
                 fail_at(self._path, line, f"this operation has no call time ({self._names['call'][0]})")
             if returned is None or returned < call:
-                if returned is not None and self._get(record, "return") not in (0, -1):
+                if returned is not None and self._column([op.record], "return")[0] not in (0, -1):
                     fail_at(self._path, line, "this operation returns before its call; expected one clock")
                 done["type"] = "fail" if done["type"] == "fail" else "info"
-            if f == "read" and not paired and (request in (0, "") or not self._has(record, "output")):
+            if f == "read" and not paired and (request in (0, "") or not self._has(op, "output")):
                 request = None
-            elif f == "read" and paired and not self._has(record, "output") and len(request) == 2:
+            elif f == "read" and paired and not self._has(op, "output") and len(request) == 2:
                 request = request if isinstance(request[0], list) else [request[0], None]
             if done.get("process") != NEMESIS:
-                events.append(Event(line, number, {**self._form(record, "invoke", request), "time": call}))
-            events.append(Event(line, number, {**done, "time": max(call, returned or call)}))
-        numbers = {event.operation: _times.parsed(event.form.pop("index", None)) for event in events}
+                invoked = self._form(op, "invoke", request)
+                invoked["time"] = call
+                invoked.pop("index", None)
+                events.append(Event(line, number, invoked))
+            done["time"] = max(call, returned or call)
+            if "index" in done and (rank := _times.parsed(done.pop("index"))):
+                ranks[number] = rank.number
+            events.append(Event(line, number, done))
         if "index" in self._fields.named.values():  # the sort is stable, so a call stays before its return
-            ranks = {operation: time.number if time else 0 for operation, time in numbers.items()}
             return sorted(events, key=lambda event: (event.form["time"], ranks[event.operation]))
         events.sort(key=lambda event: event.form["time"])
         ties = [[*tied] for _, tied in groupby(events, lambda event: event.form["time"])]
-        self._fields.has_ties = any(len({event.operation for event in tied}) > 1 for tied in ties)
+        self._fields.has_ties = any(event.operation != tied[0].operation for tied in ties for event in tied)
         if self._fields.has_ties:
             self._doubt(("index", "time"), "index", VALID, "may order the operations whose times tie")
         if self._fields.has_ties and len(ties) == 1:
@@ -441,14 +488,13 @@ class _Reader:
             then = Then.ASK if other == "index" else Then.REFUSE
             self._unused[name] = Unused(f"the field {name} {what}", verdicts, then, [one], ignore, quiet=True)
 
-    def _in_lanes(self, events: Sequence[Event]) -> Iterator[Event]:
+    def _put_in_lanes(self, events: Sequence[Event]) -> None:
         """Give another process to each operation that has none, or that overlaps one of the same process."""
         lanes: dict[Any, tuple[Any, int]] = {}
         busy: set[tuple[Any, int]] = set()
         for event in events:
             process = event.form.get("process")
-            if process == NEMESIS or event.operation is None or not isinstance(process, int | str | None):
-                yield event
+            if process == NEMESIS or event.operation is None or not isinstance(process, (int, str, NoneType)):
                 continue
             if event.form["type"] == "invoke":
                 lane = process, 0
@@ -468,7 +514,7 @@ class _Reader:
                 what = f"operations of one process overlap (first at line {event.line}), and are not ordered"
                 self._unused.setdefault("lanes", Unused(what))
                 owner = f"{owner}+{number}"
-            yield event if owner is process else event._replace(form={**event.form, "process": owner})
+            event.form["process"] = owner
 
 
 def _untied(events: list[Event]) -> list[Event]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from itertools import chain, islice, pairwise
-from typing import Any
+from typing import Any, NoReturn
 
 import numpy as np
 import numpy.typing as npt
@@ -253,6 +255,21 @@ class Rows:
             strings=strings,
             others=list(self._others),
         )
+
+
+def packed(ops: Sequence[Op], reject: Callable[[int, Exception], NoReturn]) -> History:
+    """Build a history from all of its ops at once. Calls ``reject`` with the position of one that does not fit."""
+    with suppress(MalformedHistoryError, OverflowError, TypeError, UnicodeEncodeError):
+        history = History.from_ops(ops)
+        "".join([*history.strings, *history.fs]).encode()  # fails for an unpaired surrogate
+        return history
+    rows = Rows()  # much slower, but it says what is wrong
+    for position, op in enumerate(ops):
+        try:
+            rows.add(op)
+        except (TypeError, ValueError) as e:
+            reject(position, e)
+    return rows.history()
 
 
 def _concatenated(pieces: list[npt.NDArray[Any]], kind: Any) -> npt.NDArray[Any]:

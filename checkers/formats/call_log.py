@@ -17,7 +17,8 @@ import json
 import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import cache
+from functools import cache, lru_cache
+from itertools import repeat
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,8 @@ from checkers.formats._input import COMMENT
 from checkers.history import MalformedHistoryError
 
 NAMES = ("process", "type", "f", "value")
+RECENT_MAX = 1024
+"""how many parsed cells are remembered, since most recur"""
 _PAIR = re.compile(r'(?<!\S)([\w.-]+)=(?:"([^"]*)"|(\S*))')
 
 
@@ -41,23 +44,25 @@ def read(path: Path, fields: Fields | None = None) -> History:
 def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
     """Yield each line as a map, with its number. Raises MalformedHistoryError."""
     number, role = 1, cache(fields.role)
+    value_of = lru_cache(RECENT_MAX)(lambda name, cell: cell_value(cell, name and role(name)))
     with path.open(encoding="utf-8-sig") as file:
         try:
             for line in file:
                 if COMMENT.match(line.encode()):
                     fields.markers += 1
                 elif line.strip():
-                    yield number, _form(line, role)
+                    yield number, _form(line, value_of)
                 number += 1
         except NotAnOpError as e:
             raise MalformedHistoryError(f"{path}:{number}:1: {e}") from e
 
 
-def _form(line: str, role: Callable[[str], str | None]) -> dict[str, Any]:
+def _form(line: str, value_of: Callable[[str | None, str], Any]) -> dict[str, Any]:
+    """Parse a line. ``value_of`` parses a cell, given the name of its field if it has one."""
     if line.count("=") > 2:
-        return {name: cell_value(text or bare, role(name)) for name, text, bare in _PAIR.findall(line)}
+        return {name: value_of(name, text or bare) for name, text, bare in _PAIR.findall(line)}
     words = line.strip().split(None, 3)
-    form = dict(zip(NAMES, map(cell_value, words), strict=False))
+    form = dict(zip(NAMES, map(value_of, repeat(None), words), strict=False))
     value = form.get("value")
     if isinstance(value, str) and value.startswith('"'):
         with suppress(ValueError):

@@ -22,14 +22,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
 from checkers.columns import History
 from checkers.formats import elle_json
 from checkers.formats._errors import fail_at
 from checkers.formats._fields import Fields
 from checkers.formats._plain import check_lines
-from checkers.formats._rows import Rows
+from checkers.formats._rows import packed
 from checkers.history import MalformedHistoryError, Op, OpType
 
 FILES = "client-*/*.json"
@@ -67,14 +67,17 @@ def read(path: Path, fields: Fields | None = None) -> History:
                 fail_at(one, 1, f"not an operation from etcd's robustness tests: {what}")
     if not path.is_dir():
         report.check_complete(path)
-    rows = Rows(fields=fields)
-    rows.fields.met_all()
+    if fields is not None:
+        fields.met_all()
+
+    def reject(_position: int, error: Exception) -> NoReturn:
+        raise MalformedHistoryError(f"{path}:1:1: invalid operations in this etcd report: {error}") from error
+
     try:
-        for op in report.ops():
-            rows.add(op)
-    except (TypeError, ValueError) as e:
-        raise MalformedHistoryError(f"{path}:1:1: invalid operations in this etcd report: {e}") from e
-    return rows.history()
+        ops = [*report.ops()]
+    except TypeError as e:  # the times cannot be compared
+        reject(0, e)
+    return packed(ops, reject)
 
 
 def _forms(path: Path) -> Iterator[Form]:
