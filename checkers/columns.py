@@ -245,7 +245,11 @@ class History(Sequence[Op]):
         sizes = self.pool.word[word] * (1 if kind == LIST else 2)
         ends = np.cumsum(sizes)
         places = np.arange(ends[-1]) + np.repeat(word + 1 - (ends - sizes), sizes)
-        items = self.decoded(self.pool.kind[places], self.pool.word[places])
+        kinds, words = self.pool.kind[places], self.pool.word[places]
+        if kind == LIST and sizes.min() == sizes.max() and (kinds == INT).all():  # such as [offset, value]
+            rows: list[Any] = words.reshape(len(sizes), sizes[0]).tolist()
+            return rows
+        items = self.decoded(kinds, words)
         if kind == MAP:
             entries = zip(items[::2], items[1::2], strict=True)
             return [dict(islice(entries, size)) for size in (sizes // 2).tolist()]

@@ -59,18 +59,20 @@ def matches(completed: MicroOp, invoked: MicroOp) -> bool:
 
 def is_transaction(value: Any) -> bool:
     """Return whether a value is a list of reads, writes and appends."""
-    return isinstance(value, list | tuple) and bool(value) and all(map(_is_micro_op, value))
+    return isinstance(value, (list, tuple)) and bool(value) and all(map(_is_micro_op, value))
 
 
 def _is_micro_op(step: Any) -> bool:
-    return isinstance(step, list | tuple) and len(step) == 3 and isinstance(step[0], str) and step[0] in KINDS
+    return (
+        isinstance(step, (list, tuple)) and len(step) == 3 and isinstance(step[0], str) and step[0] in KINDS
+    )
 
 
 def _transaction(op: Op) -> list[MicroOp]:
     if op.value is None:
         return []
     found: list[MicroOp] = []
-    for micro in op.value if isinstance(op.value, list | tuple) else (op.value,):
+    for micro in op.value if isinstance(op.value, (list, tuple)) else (op.value,):
         if not _is_micro_op(micro):
             raise MalformedHistoryError(
                 f"op {op.index}: expected a transaction as a list of [r | w | append, key, value], got {op.value!r}"
