@@ -100,7 +100,7 @@ def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
     ):
         # The pictures show the default store, and no path of this machine.
         text = (source / "report.html").read_text("utf-8").replace(str(store), "store")
-        text = re.sub(r" --store store[\w/]*", "", text)
+        text = re.sub(r' --store store[\w/]*| data-origin="\w+"', "", text)
         page.write_text(text, "utf-8")
         photograph(browser, page, picture, size, directory, view)
 

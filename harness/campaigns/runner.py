@@ -31,10 +31,12 @@ from harness.campaigns.defining.matrix_labels import program_names
 from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.distinct_failures import is_example
 from harness.campaigns.failures.reruns import FIRST_RERUN_NUMBER, covers, is_rerun, plan_reruns
+from harness.campaigns.output.campaign_cards import describe_failures
 from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.junit import junit
-from harness.campaigns.output.markdown_summary import summary
+from harness.campaigns.output.markdown_summary import SUMMARY_FILE, summary
 from harness.campaigns.results import campaign_limitations
+from harness.campaigns.results.counts import run_counts
 from harness.campaigns.results.journal import (
     JOURNAL_FILE,
     TREND_FILE,
@@ -537,7 +539,9 @@ class CampaignRunner:
             limitations=[*campaign_limitations.limitations(runs, coverage), *self.failures.lapsed()],
             is_partial=self._is_partial,
         )
-        totals = figures(runs, self.started)
+        totals = replace(
+            figures(runs, self.started), tally=run_counts(runs, coverage.short if coverage else None)
+        )
         trend_file = self.folder.parent / TREND_FILE
         self.state = State(
             name=self.campaign.name,
@@ -562,15 +566,15 @@ class CampaignRunner:
         if is_finished:
             append_line(trend_file, totals)
         if is_finished or (interrupted and self._is_resumable):
-            self._write_summaries(judgement, work_summary.overview)
+            self._write_summaries(judgement)
         return judgement
 
-    def _write_summaries(self, judgement: Judgement, overview: Sequence[str]) -> None:
+    def _write_summaries(self, judgement: Judgement) -> None:
         state = self.state
         runs = [_with_id_in_replay_command(run, self.folder) for run in state.runs]
         write_atomic(self.folder / "junit.xml", junit(state.name, runs, judgement))
-        text = summary(state.name, runs, state.baseline, state.trend, judgement, state.known, overview)
-        write_atomic(self.folder / "summary.md", text)
+        text = summary(state, self.folder, describe_failures(state, self.folder))
+        write_atomic(self.folder / SUMMARY_FILE, text)
 
 
 def read_state(folder: Path) -> State | None:

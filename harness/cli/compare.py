@@ -78,5 +78,5 @@ def compare(
             figures, change = f"median {figures}", f"{basis}, {change}"
         told = [figures, change, sentences.outcome(answer)]
         text = f"{answer.words}: {'; '.join(filter(None, told))}"
-        say(f"  {answer.outcome:<8}{text}", COLOURS[answer.outcome])
+        say(f"  {sentences.label(answer):<8}{text}", COLOURS[answer.outcome])
     return found.code

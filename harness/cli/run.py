@@ -205,7 +205,6 @@ def _distinct_failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> It
     if not shrink:
         return iter(first_runs)
     return minimized(
-        runner.folder,
         first_runs,
         CAMPAIGN_S,
         jobs=jobs,

@@ -7,19 +7,20 @@
 from __future__ import annotations
 
 import math
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import chain
-from operator import attrgetter
 from statistics import NormalDist, median
 from typing import Literal, NamedTuple
 
 import msgspec
 import numpy as np
 
+from harness.campaigns.results.counts import anomaly_title, has_keys, runs_by_anomaly
 from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted, fisher
+from harness.diagnosis.severity import is_late
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
 from harness.executing.entries.journal_entry import Entry
 
@@ -65,6 +66,12 @@ class Answer(msgspec.Struct, kw_only=True):
     tolerance: float = 0.0
     suspicious: bool = False
     """whether the outcome is unsure although the metric looks much worse, which makes the verdict unknown"""
+    title: str = ""
+    """for an anomaly: what it is called"""
+    run: str = ""
+    """for an anomaly: a run of the second campaign that has it, relative to that campaign's directory"""
+    new: Literal["", "safety", "liveness"] = ""
+    """what an anomaly violates, if only the second campaign has it and a slow machine cannot cause it"""
 
 
 class Comparison(msgspec.Struct, kw_only=True):
@@ -172,40 +179,45 @@ def _by_anomaly(matched: Sequence[_Block]) -> list[Answer]:
     One that the first side never has does not pass, however rare it is, unless a slow machine can cause it.
     """
     sides = [[run.entry for block in matched for run, side in block.members if side == n] for n in (0, 1)]
-    failed = [[entry for entry in entries if entry.verdict == "invalid"] for entries in sides]
-    # Earlier releases stored only the anomalies of most runs.
-    has_keys = all(failure.description for entry in chain(*failed) for failure in entry.failures)
-    names_in = _keys if has_keys else attrgetter("anomalies")
-    before, after = (Counter(name for entry in entries for name in names_in(entry)) for entries in failed)
+    by_key = has_keys(chain(*sides))
+    before, after = (runs_by_anomaly(entries, by_key=by_key) for entries in sides)
     timing = {sign for entry in sides[1] for sign in entry.timing}
     timing |= {
         one.key for entry in sides[1] for one in entry.failures if one.sign in timing and not one.crash
     }
     runs = len(sides[0]), len(sides[1])
     answers = []
-    for sign in sorted(sign for sign in after if after[sign] / runs[1] > before[sign] / runs[0]):
+    for sign, failed in sorted(after.items()):
+        first, second = len(before.get(sign, ())), len(failed)
+        if second / runs[1] <= first / runs[0]:
+            continue
+        title = anomaly_title(sign, failed)
+        example = min(failed, key=lambda entry: (entry.sign != sign, not entry.kept))
         answer = Answer(
             name=f"invalid:{sign}",
-            words=f"runs with {sign}",
+            words=f"runs with \u201c{title}\u201d",
             unit="runs",
-            first=before[sign],
-            second=after[sign],
+            first=first,
+            second=second,
             runs=runs,
+            title=title,
+            run=example.folder,
         )
-        answer.chance = min(1.0, 2 * len(after) * fisher(before[sign], after[sign], runs))
+        if not (first or sign in timing):
+            answer.new = "liveness" if _is_of_service(sign, example) else "safety"
+        answer.chance = min(1.0, 2 * len(after) * fisher(first, second, runs))
         if answer.chance <= SURE:
             answer.outcome = "worse"
         else:
-            answer.suspicious = answer.chance < SUSPICIOUS or not (before[sign] or sign in timing)
-            answer.more = _more_runs(before[sign], after[sign], runs, SURE / 2 / len(after))
+            answer.suspicious = answer.chance < SUSPICIOUS or bool(answer.new)
+            answer.more = _more_runs(first, second, runs, SURE / 2 / len(after))
         answers.append(answer)
     return answers
 
 
-def _keys(entry: Entry) -> set[str]:
-    """Return a run's failures. Wrong results count by each of their anomalies, as an accepted failure's do."""
-    by_failure = ((one.key,) if one.has_cause or one.cause else one.anomalies for one in entry.failures)
-    return set(chain.from_iterable(by_failure))
+def _is_of_service(anomaly: str, run: Entry) -> bool:
+    own = next((failure for failure in run.failures if failure.key == anomaly), None)
+    return bool(own and own.has_cause) or is_late(own.sign if own else anomaly)
 
 
 def _more_runs(before: int, after: int, runs: tuple[int, int], sure: float) -> int | None:

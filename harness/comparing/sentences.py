@@ -10,8 +10,30 @@ from splitbrain_io.english import count, listing
 
 
 def headline(found: Comparison) -> str:
-    """Sum up the comparison in one sentence."""
-    worse = [answer for answer in found.answers if answer.outcome == "worse"]
+    """Sum up the comparison. What only the second campaign has comes first, however few runs have it."""
+    new = new_anomalies(found)
+    if not new:
+        return _by_metrics(found)
+    listed = listing([f"\u201c{answer.title}\u201d in {figure(answer, 1)} runs" for answer in new], 3)
+    has_other = any(answer.outcome == "worse" and not answer.new for answer in found.answers)
+    return f"{news(found)}: {listed}. {_by_metrics(found) if has_other else ''}".rstrip()
+
+
+def new_anomalies(found: Comparison) -> list[Answer]:
+    """Return what only the second campaign has: first violations of safety, and among them the most frequent."""
+    new = (answer for answer in found.answers if answer.new)
+    return sorted(new, key=lambda answer: (answer.new != "safety", -answer.second))
+
+
+def news(found: Comparison) -> str:
+    """Say that the second campaign has new anomalies, and of which kind."""
+    new = new_anomalies(found)
+    number = "a new violation" if len(new) == 1 else f"{len(new)} new violations"
+    return f"{found.second} has {number} of {listing(list(dict.fromkeys(answer.new for answer in new)))}"
+
+
+def _by_metrics(found: Comparison) -> str:
+    worse = [answer for answer in found.answers if answer.outcome == "worse" and not answer.new]
     if worse:
         return f"{found.second} is worse than {found.first}: {listing([_worse(answer) for answer in worse])}."
     if found.verdict == "unknown":
@@ -94,11 +116,17 @@ def _times(change: float) -> str:
     return f"{float(f'{1 + change:.2g}'):,g}"
 
 
+def label(answer: Answer) -> str:
+    return "new" if answer.new and answer.outcome == "unsure" else answer.outcome
+
+
 def outcome(answer: Answer) -> str:
     """Describe the significance of the difference in one metric, or how many more runs are needed."""
     if answer.outcome in {"worse", "better"}:
         where = f"worst in {answer.where}; " if answer.where and answer.outcome == "worse" else ""
         return f"{where}a difference this large occurs by chance once in {_rounded(1 / answer.chance)} comparisons"
+    if answer.new:
+        return "only the second campaign has it; with so few runs, the first may have it too"
     if answer.outcome == "same" and answer.unit == "runs":
         return "no difference"
     if answer.outcome == "same":

@@ -92,6 +92,14 @@ class Finding(msgspec.Struct, kw_only=True):
     """The checkers reported these anomalies, each written as ``checker:type``."""
     failure: str = ""
     """For a failed run, this is the id of its failure, unless that needs both versions or has been dismissed."""
+    title: str = ""
+    state: str = ""
+    """These are the title of that failure, and a word for its origin, such as "new" or "regression"."""
+    seen: str = ""
+    """It showed in this many runs, as in "3 of 40 runs"."""
+    needs: list[list[str]] | None = None
+    faults: list[list[str]] = []
+    """These are ``Record.needs``, and the types of faults that its failed run had."""
     may_be_old: bool = False
     """This is true if the failure is or may be one of the base, and nobody has accepted it."""
     is_undecided: bool = False

@@ -13,6 +13,8 @@ from harness.limitations import Kind, Limitation
 from splitbrain_io.english import count, listing
 
 ARM_NAMES = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
+STATES = {"old": "on the base too", "undecided": "undecided", "starved": "dismissed"}
+"""A failure that the change has not caused is labelled by its origin."""
 NAMES_MAX = 3
 """A limitation names at most this many of the changed files that both versions use."""
 REMEDY = (
@@ -54,6 +56,9 @@ def finding_of(attribution: Attribution, case: FailureCase, text: str = "") -> F
         finding.accepted = record.because
     elif finding.failure and not failure.is_accepted:
         finding.may_be_old = is_unconfirmed or not is_new
+    finding.title, finding.seen = failure.title, _seen(attribution, case)
+    finding.state = "accepted" if finding.accepted else _state(attribution, case)
+    finding.needs, finding.faults = record.needs if record else None, [list(failure.faults)]
     finding.proof = _counts(attribution, case)
     if is_unconfirmed:
         finding.proof += " It has not recurred, so it may be older than the change."
@@ -86,14 +91,24 @@ def _text(attribution: Attribution, case: FailureCase) -> str:
     return f"New failure {name}: {SUBJECT}."
 
 
+def _state(attribution: Attribution, case: FailureCase) -> str:
+    record = attribution.known.record_of(case.failure)
+    new = "regression" if record is not None and record.state == "fixed" else "new"
+    return STATES.get(attribution.origin(case), "more frequent" if case.total.failed[BASE] else new)
+
+
+def _seen(attribution: Attribution, case: FailureCase) -> str:
+    failed = max(1, case.runs) + case.total.failed[case.failed_arm]
+    return f"{failed:,} of {count(max(failed, attribution.runs + case.total.rounds), 'run')}"
+
+
 def _counts(attribution: Attribution, case: FailureCase) -> str:
     """Return the sentence that says how often each version had a failure."""
     total = case.total
     if total.failed[BASE] or (MIXED in case.arms and total.rounds):
         counts = [f"{ARM_NAMES[arm]} in {total.failed[arm]}" for arm in reversed(case.arms)]
         return f"Of {count(total.rounds, 'repetition')}, the failure occurred with {listing(counts)}."
-    failed = max(1, case.runs) + total.failed[case.failed_arm]
-    seen = f"Seen in {failed:,} of {count(max(failed, attribution.runs + total.rounds), 'run')}"
+    seen = f"Seen in {_seen(attribution, case)}"
     if attribution.base_has(case.failure):
         return f"{seen}, and in another run of the base."
     if not total.rounds:

@@ -14,11 +14,11 @@ from checkers.labels import label
 from harness.campaigns.failures.distinct_failures import first_unseen
 from harness.campaigns.output.display import announce
 from harness.campaigns.results import campaign_limitations
+from harness.campaigns.results.counts import run_counts
 from harness.campaigns.results.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
 from harness.executing.entries.journal_entry import BRIEF_MAX, Entry, figures
-from harness.executing.entries.verdict_counts import RunTally
 from harness.executing.entries.workload_totals import overall, workload_lines
 from harness.hunting.search_space.space import SearchSpace
 from harness.limitations import full_lines
@@ -32,8 +32,8 @@ UNREACHED_MAX = 12
 """how many files with unreached code the console lists"""
 
 
-def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -> list[str]:
-    """Summarize verdicts, kinds of unknown, and coverage. ``together`` counts short runs in line one."""
+def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
+    """Summarize verdicts, kinds of unknown, and coverage."""
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)
@@ -43,7 +43,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
         f"{total.operations + short.operations:,} operations ({overall(reached.by_workload).ok:,} ok)",
     )
     summary = [
-        *verdict_lines(entries, reached, together=together),
+        *verdict_lines(entries, reached),
         *unrepeated(entries, reached.short),
         f"coverage: {', '.join(counts)}",
         *([reached.points.summary] if reached.points else []),
@@ -56,14 +56,14 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
     return summary + (_code(reached.code) if reached.code is not None else [])
 
 
-def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -> list[str]:
+def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -> list[str]:
     """Return the first of ``lines``: the verdict counts and their reasons."""
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)
     counts = [total.verdicts, *([short.verdicts] if short.runs else [])]
     if together and short.runs:
-        tally = _tally(entries, short)
+        tally = run_counts(entries, short)
         counts = [f"{count(tally.runs, 'run')} ({total.runs:,} long, {short.runs:,} short): {tally}"]
     return [*counts, *_unknowns(long, short)]
 
@@ -80,16 +80,8 @@ def unrepeated(entries: Sequence[Entry], short: ShortRuns | None) -> list[str]:
 
 def totals(entries: Sequence[Entry], short: ShortRuns | None) -> str:
     """Count the long and short runs together, as in ``20 runs: 19 valid, 1 invalid``."""
-    tally = _tally(entries, short or ShortRuns())
+    tally = run_counts(entries, short)
     return f"{count(tally.runs, 'run')}: {tally.brief}" if tally.runs else "no runs"
-
-
-def _tally(entries: Sequence[Entry], short: ShortRuns) -> RunTally:
-    tally = short.tally
-    for entry in entries:
-        if entry.group != SHORT:
-            tally.add(entry.standing)
-    return tally
 
 
 def coverage(reached: Tried) -> str:

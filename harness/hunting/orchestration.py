@@ -226,7 +226,6 @@ def _collect_failures(
     observer.shrinking(time_s)
     results = []
     for failure in minimized(
-        runner.folder,
         runs,
         time_s,
         jobs=request.jobs,

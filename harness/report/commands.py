@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from harness.storage.run_ids import store_of
 from harness.storage.store import run_argument
 
 DIGITS = 12
@@ -35,5 +36,5 @@ def run_command(label: str, verb: str, run: Path, pages: Path, options: str = ""
 
 
 def origin(pages: Path) -> str:
-    """Return a checksum by which a page can tell that it has left this directory, without revealing its path."""
-    return sha256(os.fsencode(pages.resolve())).hexdigest()[:DIGITS]
+    """Return a checksum by which a page in this directory can tell that it has left its store. It reveals no path."""
+    return sha256(os.fsencode(store_of(pages) or pages.resolve())).hexdigest()[:DIGITS]

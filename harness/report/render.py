@@ -37,6 +37,7 @@ _SCRIPTS = (
     "operations_table.js",
     "log_table.js",
     "address.js",
+    "commands.js",
 )
 _STEP_SCRIPTS = ("step_model.js", "step_diagram.js", "step_states.js", "step_panel.js", "step_controls.js")
 
@@ -65,6 +66,9 @@ class About(msgspec.Struct, kw_only=True):
     """the relative URL of the shrunk run's directory"""
     smallest_command: str = ""
     """the command that replays the shrunk run"""
+    origin: str = ""
+    directories: Mapping[str, str] = {}
+    """the words by which commands name a run, and the URL of its directory (commands.py)"""
     smallest_rows: Mapping[str, int] = {}
     checker_options: Mapping[str, Any] = {}
     tested: Tested | None = None

@@ -21,6 +21,7 @@ from harness.planning.fields import command_of
 from harness.planning.spec import RunSpec
 from harness.planning.spec import known as spelling_candidates
 from harness.report import assets, render
+from harness.report.commands import origin
 from harness.report.tested import tested
 from harness.storage import guest_file, run_reader, shrunk
 from harness.storage.gate_origin import change_of
@@ -65,6 +66,12 @@ def run_report(folder_: Path) -> Path:
         tested=tested(run, redactor),
         redactor=redactor,
         replay_command=_replay_command(run, run.folder) if run.traits.is_simulated else "",
+        origin=origin(run.folder),
+        directories={
+            run_argument(Path(shown_path(run.folder / shrunk.FOLDER))): shrunk.FOLDER,
+            run_argument(Path(shown_path(run.folder))): ".",
+            shlex.quote(shown_path(run.folder)): ".",
+        },
         smallest_directory=shrunk.FOLDER,
         smallest_command=_replay_command(run, run.folder / shrunk.FOLDER),
     )

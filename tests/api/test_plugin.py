@@ -83,7 +83,7 @@ def test_a_green_hunt_counts_its_verdicts_in_the_terminal_and_in_its_summary(tmp
     assert counts, out
     assert int(counts[2]) + int(counts[3]) == 6
     summary = (tmp_path / "kept/hunt-raft/latest/summary.md").read_text()
-    for text in (counts[1], "message points", f"unknown runs: {counts[3]} ", "statements"):
+    for text in (f"6 runs: {counts[2]} valid", "message points", f"unknown runs: {counts[3]} ", "statements"):
         assert text in summary
 
 

@@ -152,11 +152,13 @@ class CampaignFailures:
             folder="" if example is None else example.folder,
             runs=sighted.runs,
             of_runs=self.sightings.runs[sighted.system],
+            faults=[run.faults for run in sighted.examples],
+            key=failure.key,
         )
         if record is not None:
             status.state = _STATE_IF_SEEN[record.state]
             status.since = record.first.at if record.first else ""
-            status.because = record.because
+            status.because, status.needs = record.because, record.needs
         return status
 
     def to_examine(self, statuses: Iterable[Recurrence], campaign: Path) -> list[Minimized]:

@@ -18,7 +18,6 @@ from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
 from harness.shrinking.search import shrink
 from harness.storage.shrunk import Shrunk
-from splitbrain_io.printable import printable
 
 CAMPAIGN_S = 20.0
 """Shrinking the failures of a campaign may take this long."""
@@ -45,7 +44,6 @@ def no_progress() -> AbstractContextManager[OnProgress]:
 
 
 def minimized(
-    campaign: Path,
     failures: Sequence[Minimized],
     time_s: float,
     *,
@@ -54,7 +52,7 @@ def minimized(
     report: bool = True,
     progress: Callable[[], AbstractContextManager[OnProgress]] = no_progress,
 ) -> Iterator[Minimized]:
-    """Shrink the ``failures`` in the directory ``campaign`` one by one, dividing ``time_s`` among them.
+    """Shrink the ``failures`` one by one, dividing ``time_s`` among them.
 
     ``jobs`` simulated runs execute at once, and as many real ones as the campaign's ``admission`` allows.
     With ``report``, each smallest run gets an HTML report.
@@ -83,13 +81,4 @@ def minimized(
                 failure=run.failures[0],
             )
             result = Minimized(run, directory, smallest, outcome, failure.status)
-            _add_to_summary(campaign, run, outcome)
         yield result
-
-
-def _add_to_summary(campaign: Path, run: Entry, outcome: Shrunk) -> None:
-    """Add the other failures that shrinking met to ``summary.md``. The indentation keeps their errors plain text."""
-    for other in outcome.others:
-        line = printable(f"{other.description}: {run.folder}/{other.directory}")
-        with (campaign / "summary.md").open("a", encoding="utf-8") as summary:
-            summary.write(f"\nShrinking met another failure:\n\n    {line}\n")

@@ -25,6 +25,7 @@ from harness.running.replay import recorded_failures
 from harness.shrinking import regression
 from harness.shrinking.search import shrunk_directory
 from harness.storage import run_reader
+from harness.storage.redaction import Redactor
 from harness.storage.shrunk import read_shrunk
 from splitbrain_io.english import listing
 
@@ -114,6 +115,8 @@ def _of_smallest(run: Path, failure: Identity) -> Evidence:
     found = findings(secondary or case, [])
     summary = headline(secondary or case, found)
     sentence = without_cases(summary.title) if summary else ""
+    if case.is_real:  # Its nodes' errors may quote secrets.
+        sentence = Redactor([smallest], public=case.nodes).text(sentence)
 
     has_faults = any(fault.start is not None for fault in found.faults)
     # Earlier releases did not record which faults had begun, and left the description empty too.

@@ -13,7 +13,7 @@ from harness.campaigns.defining.campaign import is_variant_of
 from harness.executing.entries.journal_entry import Entry
 from splitbrain_io.english import count, listing
 
-Tone = Literal["valid", "expected", "invalid", "unknown", "missed"]
+Tone = Literal["valid", "expected", "invalid", "accepted", "unknown", "missed"]
 COLUMNS_MAX = 4
 NO_FAULTS = {"No faults": ""}
 

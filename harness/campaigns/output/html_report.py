@@ -8,42 +8,45 @@ from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
 import msgspec
 
 from harness.campaigns.criteria.conclusion import Conclusion
-from harness.campaigns.criteria.expected_bugs import Hunt
-from harness.campaigns.failures.distinct_failures import Distinct, distinct
+from harness.campaigns.output.campaign_cards import (
+    describe_failures,
+    further_reasons,
+    outcome,
+    with_causes,
+)
 from harness.campaigns.output.campaign_json import State, decode_state
-from harness.campaigns.output.fault_table import default_table, fault_table
+from harness.campaigns.output.executions import executions
+from harness.campaigns.output.failure_cards import url
+from harness.campaigns.output.fault_table import FaultTable, default_table, fault_table
+from harness.campaigns.output.markdown_summary import SUMMARY_FILE, summary
 from harness.campaigns.results import campaign_limitations
-from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
-from harness.campaigns.results.recurrence import Recurrence
-from harness.diagnosis import declared, prose
-from harness.diagnosis.severity import is_late
+from harness.campaigns.results.counts import anomaly_title, has_keys, run_counts, runs_by_anomaly
+from harness.campaigns.results.hunt_coverage import Tried
+from harness.diagnosis import prose
 from harness.errors import UsageError
 from harness.executing.entries import histograms
-from harness.executing.entries.journal_entry import Entry, Figures, by_workload, figures
+from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.verdict_counts import LABELS, RunTally
 from harness.limitations import WEAKLY, Effect, having
 from harness.report import assets, run_report
+from harness.report.commands import Command, origin, run_command
 from harness.storage import shrunk
 from harness.storage.logs import read_templates
-from harness.storage.store import CAMPAIGN_FILE, run_argument
+from harness.storage.run_ids import run_id
+from harness.storage.store import CAMPAIGN_FILE, write_atomic
 
 ROWS_MAX = 3000
 """The table of runs has at most this many rows."""
-TREND_MAX = 200
-"""The table of the trend has at most this many recent executions of the campaign."""
 BARS_MAX = 60
 """The chart of the trend has at most this many bars."""
 BAR_FILL = 0.8
 """A bar takes this share of its slot's width, and the rest is the gap to the next one."""
 WHY_MAX = 400
 """The reason for a run's verdict is shortened to this many characters."""
-MEANING_MAX = 200
-"""A failure that has no description shows its run's reason instead, shortened to this many characters."""
 REWRITTEN_MAX = 5
 """For each signature, the reports of this many failed runs get a comparison with the logs of valid runs."""
 
@@ -54,7 +57,15 @@ class Row(msgspec.Struct):
     run: Entry
     link: str
     expected: bool
-    directory: Path
+    campaign: Path
+
+    @property
+    def directory(self) -> Path:
+        return self.campaign / self.run.folder
+
+    @property
+    def id(self) -> str:
+        return run_id(self.directory) or ""
 
     @property
     def why(self) -> str:
@@ -69,63 +80,63 @@ class Row(msgspec.Struct):
         )
 
     @property
-    def command(self) -> str:
+    def command(self) -> Command:
         """The command that writes the report of a valid run that has none, or else the one that repeats the run."""
         lacks_only_report = self.run.kept and self.run.verdict == "valid" and not self.link
-        subcommand = "report" if lacks_only_report else "replay"
-        return f"splitbrain {subcommand} {run_argument(self.directory)}"
+        return run_command("", "report" if lacks_only_report else "replay", self.directory, self.campaign)
 
 
 def campaign_report(folder: Path) -> Path:
-    """Write the campaign's ``report.html`` and return its path. Raises UsageError if ``folder`` has no campaign."""
+    """Write the campaign's ``report.html`` and return its path. Raises UsageError if ``folder`` has no campaign.
+
+    Its summary is rewritten too, because shrinking has found out more about the failures since the last run ended.
+    """
     state = _read_state(folder / CAMPAIGN_FILE)
     _compare_logs(folder)
-    runs = state.runs
+    runs, coverage = state.runs, state.tried
     conclusion = state.gate.conclusion(state.code)
     rows, baseline_rows = _run_rows(state, conclusion, folder)
-    table = fault_table(runs, conclusion) or default_table(runs, conclusion)
+    failures = describe_failures(state, folder)
+    if (folder / SUMMARY_FILE).is_file():
+        write_atomic(folder / SUMMARY_FILE, summary(state, folder, failures))
 
-    # Only a hunt records its coverage. It counts its short runs there, because few of them have an entry.
-    coverage = state.tried
-    short = coverage.short if coverage else None
-    long_runs = runs if short is None else [run for run in runs if run.group != SHORT]
-    workloads = coverage.by_workload if coverage and coverage.by_workload else by_workload(long_runs)
-
+    # The runs of a hunt have many faults at once, so its table would say nothing about any of them.
+    table = (
+        FaultTable([], {}) if coverage else fault_table(runs, conclusion) or default_table(runs, conclusion)
+    )
     limitations = campaign_limitations.limitations(runs, coverage)
     is_weak = conclusion.verdict == "valid" and having(limitations, Effect.WEAK)  # only before 0.10.0
-    listed_limitations = [
-        limitation
-        for limitation in limitations
-        if not any(criterion.text.endswith(limitation.text) for criterion in conclusion.unmet)
-    ]
     text = assets.render(
         "campaign.html.j2",
-        ("campaign.js",),
+        ("commands.js", "campaign.js"),
         state=state,
+        origin=origin(folder),
         conclusion=conclusion,
-        running=state.state == "running",
-        tally=_tally(long_runs, short),
+        outcome=outcome(state),
+        weakly=WEAKLY if is_weak else "",
+        reasons=further_reasons(state),
+        extent=state.extent,
+        baseline_tally=run_counts(state.baseline),
         labels=LABELS,
-        extent=_describe_extent(figures(long_runs), state.hunts, short),
-        fault_tables=list(table.parts()),
+        limitations=[
+            limitation
+            for limitation in limitations
+            if not any(criterion.text.endswith(limitation.text) for criterion in conclusion.unmet)
+        ],
+        failures=failures,
+        unseen=[status for status in state.known if not status.is_seen],
+        anomalies=_anomaly_rows(state),
+        fault_tables=list(with_causes(table, failures).parts()),
         by_directory={row.run.folder: row for row in (*rows, *baseline_rows)},
         elections=histograms.elections(runs),
         fault_lengths=histograms.fault_lengths(runs),
-        minimized=_minimized_rows(runs, folder),
-        short=short,
-        workloads=workloads,
-        limitations=listed_limitations,
-        weakly=WEAKLY if is_weak else "",
-        code=coverage.code if coverage else None,
-        failures=_failure_rows(runs, folder, state.known),
-        known=[(failure.line, _report_link(folder, failure.folder)) for failure in state.known],
+        minimized=_minimized_links(runs, folder),
         cells=_configuration_rows(runs),
         tried=_coverage_values(coverage) if coverage else None,
         rows=sorted(rows, key=_unexpected_first)[:ROWS_MAX],
         dropped=max(len(rows) - ROWS_MAX, 0),
         baseline=baseline_rows,
-        trend=state.trend[-TREND_MAX:],
-        bars=bars([execution.counts for execution in state.trend]),
+        executions=executions(state, folder),
     )
     return assets.write(folder / "report.html", text)
 
@@ -162,12 +173,6 @@ def _rewrite_report(directory: Path, campaign: Path) -> None:
             run_report(directory)
 
 
-def _report_link(campaign: Path, directory: str) -> str:
-    """Return the URL of the report in one of the campaign's directories; "" if there is none."""
-    has_report = bool(directory) and (campaign / directory / "report.html").is_file()
-    return f"{quote(directory)}/report.html" if has_report else ""
-
-
 def _run_rows(state: State, conclusion: Conclusion, campaign: Path) -> tuple[list[Row], list[Row]]:
     """Return a row for each run, and a row for each baseline run."""
     # ``state.hunts`` has a result for each cell that is expected to fail.
@@ -184,7 +189,7 @@ def _run_rows(state: State, conclusion: Conclusion, campaign: Path) -> tuple[lis
 
 
 def _row(run: Entry, campaign: Path, *, expected: bool) -> Row:
-    return Row(run, _report_link(campaign, run.folder), expected, campaign / run.folder)
+    return Row(run, url(campaign / run.folder / "report.html", campaign), expected, campaign)
 
 
 def _has_expected_verdict(run: Entry, caught_cells: AbstractSet[int]) -> bool:
@@ -202,32 +207,6 @@ def _unexpected_first(row: Row) -> tuple[bool, bool]:
     return row.expected, not found_failure
 
 
-def _tally(runs: Sequence[Entry], short: ShortRuns | None = None) -> RunTally:
-    """Count runs, together with a hunt's short runs."""
-    tally = RunTally() if short is None else RunTally(short.valid, short.invalid, short.unknown)
-    for run in runs:
-        tally.add(run.standing)
-    return tally
-
-
-def _describe_extent(total: Figures, expected_failures: Sequence[Hunt], short: ShortRuns | None) -> str:
-    """Say how much the runs tested. ``total`` excludes a hunt's short runs."""
-    short_runs = 0 if short is None else short.runs
-    parts = []
-    if short_runs:
-        parts.append(prose.count(short_runs, "short run"))
-    if total.operations:
-        operations = prose.count(total.operations, "operation")
-        if short_runs:
-            operations += f" in {prose.count(total.runs, 'long run')}"
-        parts.append(f"{operations}, {100 * total.ok / total.operations:.1f} % of them ok")
-    if expected_failures:
-        noun = "planted bug" if all(failure.bug for failure in expected_failures) else "expected failure"
-        caught = sum(failure.caught for failure in expected_failures)
-        parts.append(f"{caught} of {prose.count(len(expected_failures), noun)} caught")
-    return "; ".join(parts)
-
-
 def _configuration_rows(runs: Sequence[Entry]) -> list[tuple[str, str, str, str, RunTally]]:
     """Return a row per configuration: (system, workload, nemesis, environment, the counts of its runs)."""
     runs_by_configuration: dict[tuple[str, str, str, str], list[Entry]] = {}
@@ -236,91 +215,37 @@ def _configuration_rows(runs: Sequence[Entry]) -> list[tuple[str, str, str, str,
         configuration = (system, run.task, run.faults, run.env)
         runs_by_configuration.setdefault(configuration, []).append(run)
     return [
-        (*configuration, _tally(runs_by_configuration[configuration]))
+        (*configuration, run_counts(runs_by_configuration[configuration]))
         for configuration in sorted(runs_by_configuration)
     ]
 
 
-def _failure_rows(
-    runs: Sequence[Entry], campaign: Path, statuses: Sequence[Recurrence]
-) -> list[dict[str, str]]:
-    """Return a table row for each distinct unexpected failure. Safety violations come before those of liveness.
-
-    ``statuses`` also count a hunt's failed short runs. ``runs`` has only the first few of them.
-    """
-    failures = distinct(run for run in runs if run.expect == "valid")
-    safety = [failure for failure in failures if not _violates_liveness(failure)]
-    liveness = [failure for failure in failures if _violates_liveness(failure)]
-    return [_failure_row(failure, campaign, statuses) for failure in (*safety, *liveness)]
+def _anomaly_rows(state: State) -> list[tuple[str, int]]:
+    """Count the runs of each anomaly as ``compare`` does. A hunt has stored too few of its short runs for that."""
+    runs = [] if state.short else [run for run in state.runs if run.expect == "valid"]
+    by_anomaly = runs_by_anomaly(runs, by_key=has_keys(runs))
+    rows = [(anomaly_title(name, own), len(own)) for name, own in by_anomaly.items()]
+    return sorted(rows, key=lambda row: -row[1])
 
 
-def _violates_liveness(failure: Distinct) -> bool:
-    return failure.runs[0].is_liveness or is_late(failure.identity.sign)
-
-
-def _failure_row(failure: Distinct, campaign: Path, statuses: Sequence[Recurrence]) -> dict[str, str]:
-    first_run = failure.runs[0]
-    signature = failure.identity.sign
-    is_worst_of_run = failure.identity == first_run.failures[0]
-
-    # An entry records the meaning of its worst failure only.
-    meaning = first_run.meaning if is_worst_of_run else ""
-    if not meaning:
-        meaning = declared.of_signature(signature).meaning
-    if not meaning:
-        meaning = prose.shorten(first_run.why or signature, MEANING_MAX)
-
-    run_count = next(
-        (one.runs for one in statuses if one.id and one.id == failure.identity.id), len(failure.runs)
+def _minimized_links(runs: Sequence[Entry], campaign: Path) -> dict[int, str]:
+    """Return the URL of a minimized run's report for each cell that has failed as expected and has one."""
+    expected = (run for run in runs if run.standing == "expected")
+    links = (
+        (run.cell, url(campaign / run.folder / shrunk.FOLDER / "report.html", campaign)) for run in expected
     )
-
-    # Each failure of a run is minimized into a directory of its own.
-    position = first_run.failures.index(failure.identity)
-    minimized = f"{first_run.folder}/{shrunk.directory_name(position)}"
-    return {
-        "sign": " ".join(filter(None, (failure.identity.id, signature))),
-        "meaning": meaning,
-        "runs": prose.count(run_count, "run"),
-        "what": f"{first_run.task} under {first_run.faults}",
-        "seed": str(first_run.seed),
-        "link": _report_link(campaign, first_run.folder),
-        "smallest": quote(minimized) if _report_link(campaign, minimized) else "",
-    }
-
-
-def _minimized_rows(runs: Sequence[Entry], campaign: Path) -> list[Row]:
-    """Return the expected failures that have been minimized, each with a link to the minimized run's report."""
-    rows = []
-    for run in runs:
-        if run.standing != "expected":
-            continue
-        link = _report_link(campaign, f"{run.folder}/{shrunk.FOLDER}")
-        if link:
-            rows.append(Row(run, link, expected=True, directory=campaign / run.folder))
-    return rows
+    return {cell: link for cell, link in links if link}
 
 
 def _coverage_values(coverage: Tried) -> dict[str, Any]:
-    """Return template values for a hunt's coverage: how often each workload and each fault variant was exercised."""
-    workloads = _rarest_first(coverage.workloads)
-    variants = _rarest_first(coverage.shapes)
-    checked = sum(count > 0 for _, count in workloads)
-    effective = sum(count > 0 for _, count in variants)
-    achievements = [
-        f"{checked} of {prose.count(len(workloads), 'workload')} got a definite verdict in at least one run",
-        f"{effective} of {prose.count(len(variants), 'fault variant')} took effect",
-    ]
-    if coverage.leader_changes:
-        achievements.append(f"the leader changed {prose.count(coverage.leader_changes, 'time')}")
-    if coverage.short and coverage.short.points_summary:
-        achievements.append(f"short runs {coverage.short.points_summary}")
-    if coverage.points:
-        achievements.append(f"sweeps {coverage.points.summary}")
+    """Return how often a hunt has exercised each workload, each fault variant and each fault type."""
+    by_type: Counter[str] = Counter()
+    for variant, faults in coverage.shapes.items():
+        by_type[variant.partition(":")[0]] += faults
     return {
-        "workloads": workloads,
-        "shapes": variants,
-        "done": f"{prose.listing(achievements)}.",
-        "unreached": coverage.unreached,
+        "workloads": _rarest_first(coverage.workloads),
+        "shapes": _rarest_first(coverage.shapes),
+        "types": sorted(by_type.items()),
     }
 
 

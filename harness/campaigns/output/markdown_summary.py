@@ -8,32 +8,33 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from harness.campaigns.criteria.conclusion import Conclusion
-from harness.campaigns.criteria.pass_criteria import Judgement
+from harness.campaigns.output.campaign_cards import Described, further_reasons, outcome, with_causes
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.output.executions import Execution, executions
+from harness.campaigns.output.failure_cards import Card
 from harness.campaigns.output.fault_table import Cell, fault_table
-from harness.campaigns.results.recurrence import Recurrence
-from harness.executing.entries.journal_entry import Entry, Figures, by_workload, figures
+from harness.campaigns.results.campaign_limitations import limitations
+from harness.diagnosis.prose import code_spans
+from harness.executing.entries.journal_entry import Entry, Figures, figures
 from harness.executing.entries.workload_totals import workload_lines
+from harness.limitations import full_lines
+from harness.storage.store import run_argument, when
+from splitbrain_io.english import count
 from splitbrain_io.printable import printable
 
-FAILURES_MAX = 20
-"""The summary lists at most this many runs to investigate."""
-TREND_MAX = 10
-"""The summary lists at most this many recent executions of the campaign."""
+SUMMARY_FILE = "summary.md"
+UNDECIDED_MAX = 20
+"""The summary lists at most this many runs without a verdict."""
+IN_AN_ARTIFACT = (
+    "In a downloaded artifact, copy the commands from `report.html`, which knows where its runs are."
+)
 
 KIND_HEADINGS = ("group", "system", "workload", "nemesis", "env", "runs", "results", "ok", "effective faults")
-FAILURE_HEADINGS = ("verdict", "group", "system", "workload", "seed", "why", "replay")
+UNDECIDED_HEADINGS = ("group", "system", "workload", "seed", "why", "replay")
 BASELINE_HEADINGS = ("system", "workload", "env", "verdict", "operations", "ok")
-TREND_HEADINGS = (
-    "started",
-    "runs",
-    "results",
-    "operations",
-    "ok",
-    "recovery (s)",
-    "convergence (s)",
-    "effective faults",
-)
+TREND_HEADINGS = ("started", "runs", "results", "failures", "recovery (s)", "convergence (s)")
+RESULTS = {"valid": "met", "invalid": "**failed**", "unknown": "**inconclusive**"}
+"""A pass criterion begins with one of these."""
 
 _MARKUP = re.compile(
     r"""
@@ -53,63 +54,70 @@ _LINK_TARGET_START = re.compile(r"(?<!\\)\]\(")
 """This matches the ``](`` of our own links only, because ``escaped`` puts a backslash before any other ``]``."""
 
 
-def summary(
-    name: str,
-    entries: Sequence[Entry],
-    baseline: Sequence[Entry],
-    trend: Sequence[Figures],
-    judgement: Judgement,
-    known: Sequence[Recurrence] = (),
-    overview: Sequence[str] = (),
-) -> str:
-    """Return the Markdown summary of a campaign.
-
-    Only a hunt passes an ``overview``. Its lines replace the totals of ``entries``, which lack most short runs.
-    """
-    is_hunt = bool(overview)
-    lines = _title(name, judgement)
-    lines += _fault_table(entries, judgement.conclusion)
-    lines += _totals(figures(entries), overview)
-    criteria = [f"- {escaped(line)}" for line in judgement.lines]
-    if is_hunt:
-        lines += _section("Pass criteria", [*criteria, ""])
-    else:
-        lines += [*criteria, *_scope(entries, judgement), ""]
-    if known:
-        failures = [f"- {escaped(failure.line)}" for failure in known]
-        lines += _section("Failures", [*failures, ""])
-    if is_hunt:
-        note = "The tables below cover all long runs and the first few short runs that failed."
-        lines += _section("Long runs", [note, ""])
-    lines += markdown_table(KIND_HEADINGS, kind_rows(entries))
-    unexpected = [entry for entry in entries if _needs_investigation(entry)]
-    if unexpected:
-        table = markdown_table(FAILURE_HEADINGS, _failure_rows(unexpected))
-        lines += _section(f"Runs to investigate ({len(unexpected)})", table)
-    if baseline:
-        lines += _section("Without faults", markdown_table(BASELINE_HEADINGS, baseline_rows(baseline)))
-    if trend:
-        lines += _section("Trend", markdown_table(TREND_HEADINGS, trend_rows(trend)))
+def summary(state: State, campaign: Path, failures: Sequence[Described]) -> str:
+    """Return the Markdown summary of the campaign in a directory, to which its links are relative."""
+    conclusion = state.gate.conclusion(state.code)
+    word, reason = outcome(state)
+    tally = state.tally
+    totals = "; ".join(filter(None, (f"{count(tally.runs, 'run')}: {tally}", state.extent)))
+    lines = [
+        f"# {escaped(state.name)}: {word.lower()}",
+        "",
+        f"**{escaped(reason[:1].upper() + reason[1:])}**",
+        "",
+    ]
+    lines += [
+        f"Also not met: {escaped(other.text)}\n" for other in further_reasons(state) if other.text != reason
+    ]
+    lines += [f"{totals}. [Report](report.html)", ""]
+    for failure in failures:
+        lines += card_lines(failure.card)
+    if failures:
+        lines += [IN_AN_ARTIFACT, ""]
+    if unseen := [f"- {escaped(status.line)}" for status in state.known if not status.is_seen]:
+        lines += _section("Known failures that did not occur", [*unseen, ""])
+    if undecided := [run for run in state.runs if run.failed or run.standing == "unknown"]:
+        table = markdown_table(UNDECIDED_HEADINGS, _undecided_rows(undecided, campaign))
+        lines += _section(f"Runs without a verdict ({len(undecided)})", table)
+    lines += _fault_table(state, failures)
+    criteria = [
+        f"- {RESULTS[criterion.verdict]}: {escaped(criterion.text)}" for criterion in conclusion.criteria
+    ]
+    lines += _section("Pass criteria", [*criteria, ""])
+    lines += _section("What was checked", [*map(_list_item, _scope(state)), ""])
+    if state.tried is None:
+        lines += markdown_table(KIND_HEADINGS, kind_rows(state.runs))
+    if state.baseline:
+        lines += _section("Without faults", markdown_table(BASELINE_HEADINGS, baseline_rows(state.baseline)))
+    if earlier := executions(state, campaign):
+        lines += _section("Earlier executions", markdown_table(TREND_HEADINGS, [*map(_trend_row, earlier)]))
     return "\n".join(lines)
+
+
+def card_lines(card: Card) -> list[str]:
+    """Return the section about one failure."""
+    facts = [card.state.capitalize(), *([f"`{card.id}`"] if card.id else []), card.count]
+    links = [("Smallest run", card.link)] * bool(card.link) + card.further_links
+    items = [
+        f"Faults that it needs: {escaped(card.needs)}",
+        " · ".join(f"[{escaped(label)}]({target})" for label, target in links),
+        *(f"{command.label}: {code(command.text)}" for command in card.commands),
+    ]
+    text = with_code(f"{card.headline} {card.note}")
+    paragraphs = [f"### {with_code(card.title)}", " · ".join(facts), *filter(None, [text])]
+    return [*(f"{paragraph}\n" for paragraph in paragraphs), *(f"- {item}" for item in items if item), ""]
 
 
 def _section(heading: str, body: Sequence[str]) -> list[str]:
     return [f"## {heading}", "", *body]
 
 
-def _title(name: str, judgement: Judgement) -> list[str]:
-    conclusion = judgement.conclusion
-    lines = [f"# {escaped(name)}: {conclusion.word}", ""]
-    if not judgement.passed:
-        lines += [f"Not met: {escaped(conclusion.reason)}", ""]
-    return lines
-
-
-def _fault_table(entries: Sequence[Entry], conclusion: Conclusion) -> list[str]:
-    """Return the table of systems by faults, if there is one. Its links are relative to the campaign's directory."""
-    table = fault_table(entries, conclusion)
+def _fault_table(state: State, failures: Sequence[Described]) -> list[str]:
+    """Return the table of systems by faults, if the campaign defines one."""
+    table = fault_table(state.runs, state.gate.conclusion(state.code))
     if table is None:
         return []
+    table = with_causes(table, failures)
     headings = ["Fault"]
     for column in table.columns:
         heading_lines = [column.system, *column.details]
@@ -117,7 +125,7 @@ def _fault_table(entries: Sequence[Entry], conclusion: Conclusion) -> list[str]:
     lines = [_table_line(headings), _table_line(["---"] * len(headings))]
     for label, cells in table.rows.items():
         lines.append(_table_line([escaped(label), *map(_fault_cell, cells)]))
-    return [*lines, ""]
+    return _section("Faults", [*lines, ""])
 
 
 def _fault_cell(cell: Cell | None) -> str:
@@ -127,24 +135,20 @@ def _fault_cell(cell: Cell | None) -> str:
     return "<br>".join([result, *map(escaped, cell.details), cell.basis])
 
 
-def _totals(total: Figures, overview: Sequence[str]) -> list[str]:
-    if overview:
-        lines = [_list_item(line) for line in overview]
-    else:
-        ok_percent = 100 * total.ok_fraction
-        lines = [f"{total.verdicts}; {total.operations:,} operations, of which {ok_percent:.1f} % succeeded."]
-    if total.max_convergence_s is not None:
-        if overview:
-            lines.append("")  # An empty line ends the list.
-        lines.append(f"Without faults, updates reached every node within {total.max_convergence_s:.3f} s.")
-    return [*lines, ""]
-
-
-def _scope(entries: Sequence[Entry], judgement: Judgement) -> list[str]:
-    """Return list items for what the runs checked, and for what they did not."""
-    checked = workload_lines(by_workload(entries))
-    limitations = [limitation.line for limitation in judgement.limitations]
-    return [_list_item(line) for line in (*checked, *limitations)]
+def _scope(state: State) -> list[str]:
+    """Say what the runs checked, and what they did not."""
+    tried, lag_s = state.tried, state.figures.max_convergence_s
+    lines = [*([tried.summary] if tried else []), *workload_lines(state.workloads)]
+    if lag_s is not None:
+        lines.append(f"Without faults, updates reached every node within {lag_s:.3f} s.")
+    lines += full_lines(limitations(state.runs, tried))
+    for checker, reason in (state.short.unknowns if state.short else {}).items():
+        lines.append(
+            f"{count(reason.runs, 'short run')} unknown, such as seed {reason.seed}: {checker}: {reason.why}"
+        )
+    if tried and tried.unreached:
+        lines += ["not tested by any run:", *(f"  {line}" for line in tried.unreached)]
+    return lines + ([tried.code.summary] if tried and tried.code else [])
 
 
 def _list_item(line: str) -> str:
@@ -167,21 +171,11 @@ def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
     return rows
 
 
-def _needs_investigation(entry: Entry) -> bool:
-    is_unexpected = entry.expect == "valid" and entry.verdict != "valid"
-    has_internal_error = entry.failed
-    return is_unexpected or has_internal_error
-
-
-def _failure_rows(entries: Sequence[Entry]) -> list[list[str]]:
+def _undecided_rows(runs: Sequence[Entry], campaign: Path) -> list[list[str]]:
     rows = []
-    for entry in entries[:FAILURES_MAX]:
-        why = "; ".join(text for text in (entry.why, entry.also) if text)
-        workload_with_settings = entry.task
-        seed = str(entry.seed)
-        rows.append(
-            [entry.verdict, entry.group, entry.system, workload_with_settings, seed, why, entry.replay]
-        )
+    for run in runs[:UNDECIDED_MAX]:
+        replay = run.replay if run.failed else f"splitbrain replay {run_argument(campaign / run.folder)}"
+        rows.append([run.group, run.system, run.task, str(run.seed), run.why, replay])
     return rows
 
 
@@ -196,21 +190,10 @@ def baseline_rows(baseline: Sequence[Entry]) -> list[list[str]]:
     return rows
 
 
-def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
-    """Return a table row for each recent execution of a campaign, oldest first."""
-    return [
-        [
-            execution.started,
-            str(execution.runs),
-            execution.counts.brief,
-            f"{execution.operations:,}",
-            f"{execution.ok_fraction:.3f}",
-            _format_seconds(execution.max_recovery_s),
-            _format_seconds(execution.max_convergence_s),
-            effects_text(execution),
-        ]
-        for execution in trend[-TREND_MAX:]
-    ]
+def _trend_row(execution: Execution) -> list[str]:
+    total, tally = execution.figures, execution.tally
+    slowest = map(_format_seconds, (total.max_recovery_s, total.max_convergence_s))
+    return [when(total.started), f"{tally.runs:,}", tally.brief, execution.failures, *slowest]
 
 
 def _format_seconds(seconds: float | None) -> str:
@@ -250,6 +233,25 @@ def escaped(text: str) -> str:
     # Some Markdown renderers begin an HTML tag at "<" even after a backslash, so it becomes an entity instead.
     line = line.replace("\\<", "&lt;")
     return _AFTER_MENTION_MARK.sub(_WORD_JOINER, line)
+
+
+def with_code(text: str) -> str:
+    """Escape a text. Spans in backticks stay code, unless a "|" in one would end a table's cell."""
+    parts = []
+    for part, is_code in code_spans(" ".join(text.split())):
+        if is_code and "|" not in part:
+            parts.append(f"`{printable(part)}`")
+        elif part == " ":
+            parts.append(part)
+        else:  # ``escaped`` strips the spaces at its ends.
+            parts.append(" " * part.startswith(" ") + escaped(part) + " " * part.endswith(" "))
+    return "".join(parts)
+
+
+def code(text: str) -> str:
+    """Return a text as inline code. The fence has more backticks than the text, so the text cannot close it."""
+    fence = "`" * (text.count("`") + 1)
+    return f"{fence} {printable(' '.join(text.split()))} {fence}"
 
 
 def relocated(text: str, directory: Path, copy: Path) -> str:

@@ -55,7 +55,7 @@ class Recurrence(msgspec.Struct, kw_only=True):
     faults: list[list[str]] = []
     """Its runs with the fewest types of faults had these."""
     key: str = ""
-    """``Identity.key`` stands in for the ``id`` that the failures of earlier releases lack."""
+    """This is ``Identity.key``. It stands in for the ``id`` that the failures of earlier releases lack."""
 
     @property
     def is_seen(self) -> bool:

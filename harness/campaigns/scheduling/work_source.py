@@ -19,11 +19,10 @@ from harness.planning.spec import RunSpec
 
 
 class Summary(NamedTuple):
-    """The pass criteria, what was tested, and the lines that replace the journal's totals in ``summary.md``."""
+    """The pass criteria, and what was tested."""
 
     gate: Gate
     tried: Tried | None = None
-    overview: tuple[str, ...] = ()
 
 
 class WorkSource:

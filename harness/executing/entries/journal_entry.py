@@ -258,7 +258,9 @@ class Figures(msgspec.Struct, kw_only=True):
     """For each fault type, this counts the faults that did and did not take effect."""
     elapsed_s: float = 0.0
     tally: RunTally | None = None
-    """This counts expected failures separately, unlike ``invalid``. Releases before 0.6.0 did not store it."""
+    """This counts expected failures separately, unlike ``invalid``, and since 0.10.0 includes a hunt's short runs.
+    Releases before 0.6.0 did not store it.
+    """
 
     @property
     def counts(self) -> RunTally:
@@ -268,7 +270,7 @@ class Figures(msgspec.Struct, kw_only=True):
     @property
     def verdicts(self) -> str:
         """The runs by verdict, as in ``4 runs: 1 valid, 3 invalid, 0 unknown``."""
-        return f"{count(self.runs, 'run')}: {self.counts}"
+        return f"{count(self.counts.runs, 'run')}: {self.counts}"
 
     def effective_fraction(self, fault_type: str) -> float | None:
         """Return the fraction of a type's faults that had an observable effect; None if none was injected."""

@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
 import msgspec
 
-from harness.campaigns.output.markdown_summary import escaped
-from harness.diagnosis.prose import code_spans
+from harness.campaigns.output.failure_cards import url
+from harness.campaigns.output.markdown_summary import code, escaped, with_code
 from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary
+from harness.gating.output.cards import count_in_words, failure_cards
 from harness.gating.output.summary import Point, actions, heading, single_line, worst_first
 from harness.gating.results import skipped
 from harness.gating.results.decision import ANNOTATIONS_MAX, EXERCISED, Decision, Section
 from harness.limitations import Effect, Limitation
 from harness.report import assets
+from harness.report.commands import Command, origin
 from harness.storage.store import write_atomic
 from splitbrain_io.junit import Outcome, case, document, suite
 from splitbrain_io.printable import printable
@@ -54,7 +54,7 @@ def write(decision: Decision, directory: Path) -> Path:
     """Write all files of a decision, and return the path of its HTML report."""
     content = _escape_invalid_utf8(_json_content(decision))
     write_atomic(directory / DECISION_FILE, msgspec.json.encode(content))
-    write_atomic(directory / SUMMARY_FILE, markdown(decision))
+    write_atomic(directory / SUMMARY_FILE, markdown(decision) + _markdown_links(decision, directory))
     write_atomic(directory / JUNIT_FILE, junit(decision))
     page = _escape_invalid_utf8(html(decision, directory))
     return assets.write(directory / REPORT_FILE, page)
@@ -137,18 +137,30 @@ def markdown(decision: Decision) -> str:
     for point in points:
         lines += _markdown_point(decision, point)
     if not points:
-        lines += [_markdown_text(summary.reason(decision)), ""]
+        lines += [with_code(summary.reason(decision)), ""]
     lines += _markdown_table(decision)
     remarks = [summary.skipped_after_failure(decision), *summary.tolerated(decision)]
-    lines += [f"{_markdown_text(remark)}\n" for remark in remarks if remark]
+    lines += [f"{with_code(remark)}\n" for remark in remarks if remark]
     label, command = summary.closing_command(decision)
-    lines.append(f"{escaped(decision.versions)} {label}: {_markdown_code(command)}")
+    lines.append(f"{escaped(decision.versions)} {label}: {code(command)}")
+    return "\n".join(lines) + "\n"
+
+
+def _markdown_links(decision: Decision, directory: Path) -> str:
+    """Return the links to the gate's pages. A pull request has no files beside its summary, and so does without."""
+    lines = ["", f"- [Report]({REPORT_FILE})"]
+    for card, _, _ in failure_cards(decision, directory):
+        if card.link:
+            facts = ", ".join(filter(None, (card.state, card.id, card.count)))
+            lines.append(
+                f"- [{escaped(card.title)}]({card.link}) ({facts}). Faults that it needs: {escaped(card.needs)}."
+            )
     return "\n".join(lines) + "\n"
 
 
 def _markdown_point(decision: Decision, point: Point) -> Iterator[str]:
     """Yield the text of a point. Its finding is shown in full if the merge is blocked, or if it has a failed run."""
-    text = _markdown_text(summary.point_text(decision, point))
+    text = with_code(summary.point_text(decision, point))
     is_merge_blocked = bool(decision.blocking_sections)
     yield f"**{text}**\n" if is_merge_blocked else f"{text}\n"
     finding = point.finding
@@ -164,16 +176,16 @@ def _markdown_finding(section: Section, finding: Finding) -> Iterator[str]:
         yield ""
     if finding.events:
         for number, event in enumerate(finding.events, 1):
-            yield f"{number}. {_markdown_text(event)}"
+            yield f"{number}. {with_code(event)}"
         yield ""
     # If the symptom was shortened, one of the details has its full text.
     symptom_start = finding.symptom.rstrip(".…")
     for detail in finding.details:
         repeats_symptom = bool(symptom_start) and detail.startswith(symptom_start)
         if not repeats_symptom:
-            yield f"- {_markdown_text(detail)}"
+            yield f"- {with_code(detail)}"
     for action in actions(section, finding):
-        yield f"- {action.label}: {_markdown_code(action.text)}"
+        yield f"- {action.label}: {code(action.text)}"
     yield ""
 
 
@@ -186,35 +198,9 @@ def _markdown_table(decision: Decision) -> Iterator[str]:
     yield "|---|---|---|"
     for section in sections:
         label = escaped(summary.row_label(decision, section))
-        evidence = _markdown_text(summary.row_evidence(section))
+        evidence = with_code(summary.row_evidence(section))
         yield f"| {label} | {MARKS[section.word]} {section.word} | {evidence} |"
     yield ""
-
-
-def _markdown_text(text: str) -> str:
-    """Escape a text for Markdown. Spans in backticks stay code, unless a "|" in one would end a table's cell."""
-    parts = []
-    for part, is_code in code_spans(single_line(text)):
-        if is_code and "|" not in part:
-            parts.append(f"`{printable(part)}`")
-        else:
-            parts.append(_escape_keeping_spaces(part))
-    return "".join(parts)
-
-
-def _escape_keeping_spaces(text: str) -> str:
-    """Escape a text for Markdown, and restore the spaces at its ends, which ``escaped`` strips."""
-    if text == " ":
-        return text
-    leading = " " if text.startswith(" ") else ""
-    trailing = " " if text.endswith(" ") else ""
-    return leading + escaped(text) + trailing
-
-
-def _markdown_code(text: str) -> str:
-    """Return a text as inline code. The fence has more backticks than the text, so the text cannot close it."""
-    fence = "`" * (text.count("`") + 1)
-    return f"{fence} {printable(single_line(text))} {fence}"
 
 
 def github_annotations(decision: Decision) -> Iterator[str]:
@@ -317,24 +303,20 @@ def _junit_failure_message(answer: Answer) -> str:
 
 def html(decision: Decision, directory: Path) -> str:
     """Return the HTML report. Its links are relative to ``directory``, where it will be stored."""
-
-    def link(page: str | Path) -> str:
-        """Return the relative URL of a page, or "" if the page does not exist."""
-        if not Path(page).is_file():
-            return ""
-        relative_path = os.path.relpath(page, directory)
-        return quote(os.fsencode(relative_path))
-
     asked = [section for section in decision.sections if not skipped.is_after_failure(section.answer)]
-    no_scripts = ()
+    cards = failure_cards(decision, directory)
     return assets.render(
         "gate.html.j2",
-        no_scripts,
+        ("commands.js",),
         decision=decision,
-        link=link,
+        origin=origin(directory),
+        cards=cards,
+        failure_count=count_in_words(cards),
+        link=lambda page: url(Path(page), directory),
         asked=asked,
         outcome=_outcome,
         listed=_further_limitations,
         summary=summary,
+        as_command=Command,
         tones=TONES,
     )

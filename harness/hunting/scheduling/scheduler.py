@@ -22,7 +22,7 @@ from harness.campaigns.calibration.observed_failures import ObservedFailure
 from harness.campaigns.criteria.pass_criteria import Gate
 from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.reruns import families, settings
-from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
+from harness.campaigns.results.hunt_coverage import INTERRUPTED, SHORT, ShortRuns, Tried
 from harness.campaigns.results.starvation import LoadAccount
 from harness.campaigns.scheduling.work_source import Summary, WorkSource
 from harness.executing.admission import Admission
@@ -30,7 +30,7 @@ from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job, JobError
 from harness.executing.planned_run import Planned
 from harness.failures.known import Known
-from harness.hunting.display import HuntProgress, lines
+from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.preparation_failure_retries import GROUP, Retries, is_only_late
@@ -47,9 +47,6 @@ PASS_MARGIN = 1.5
 PLANNING_S = 5.0
 """When a hunt extends its time for a run, it adds this much for planning it."""
 UNFINISHED = "the first pass is unfinished"
-INTERRUPTED = Limitation(
-    Kind.NO_VERDICT, "the hunt was interrupted", "let it finish, or give it fewer --minutes"
-)
 
 
 class Bounds(msgspec.Struct, frozen=True):
@@ -304,10 +301,9 @@ class Scheduler(WorkSource, ABC):
         if self._load is not None:
             uses = [run.use for run in runs if run.use is not None]
             tried.starvation = self._load.starvation(uses)
-        overview = lines(runs, tried, together=True) if is_final else []
         has_unused_version = any(run.undecided == unused_versions.NAME for run in runs)
         unknown_max = 0 if has_unused_version else self.runs // 2
-        return Summary(Gate(unknown=unknown_max), tried, tuple(overview))
+        return Summary(Gate(unknown=unknown_max), tried)
 
     def _unconfirmed_failures(self, runs: list[Entry]) -> list[str]:
         """Describe each possible failure that the hunt could neither confirm nor rule out."""

@@ -18,12 +18,17 @@ function pathOfDirectory(url) {
   return path.replace(/\/$/, "").replace(/^\/(?=[A-Za-z]:)/, "");
 }
 
+async function checksum(text) {
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+  return [...new Uint8Array(digest)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
 async function followMovedRuns() {
   const origin = document.body.dataset.origin;
   if (!origin || location.protocol !== "file:") return;
-  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(pathOfDirectory(".")));
-  const here = [...new Uint8Array(digest)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
-  if (here.startsWith(origin)) return;
+  const parts = pathOfDirectory(".").split("/");
+  const above = await Promise.all(parts.map((_, last) => checksum(parts.slice(0, last + 1).join("/"))));
+  if (above.some((sum) => sum.startsWith(origin))) return;
   for (const code of document.querySelectorAll("code[data-directory]")) {
     const path = pathOfDirectory(code.dataset.directory);
     const quoted = /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`;

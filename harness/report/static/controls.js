@@ -204,19 +204,6 @@ function listen() {
   new ResizeObserver(() => layout.size !== sizeOfLanes() && changed("layout")).observe($("lanes"));
 }
 
-function listenToCopyButtons() {
-  for (const copy of document.querySelectorAll("button.copy"))
-    copy.addEventListener("click", async () => {
-      try {
-        await navigator.clipboard.writeText(copy.dataset.copy);
-        copy.textContent = "Copied";
-      } catch {
-        // Without a clipboard, the command is selected, ready to be copied by hand.
-        getSelection().selectAllChildren(copy.parentElement.querySelector("code"));
-      }
-    });
-}
-
 // If `splitbrain serve` shows this page, lead back to where its reader came from.
 function linkToStore() {
   const top = location.pathname.match(/^\/[0-9a-f]{32}\/(?=store\/)/)?.[0];
@@ -225,7 +212,6 @@ function linkToStore() {
 }
 
 async function begin() {
-  listenToCopyButtons();
   linkToStore();
   readColours();
   await followAddress();

@@ -8,13 +8,12 @@ from urllib.parse import unquote
 import msgspec
 import pytest
 
-from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.output.html_report import campaign_report
-from harness.campaigns.output.markdown_summary import relocated, summary
+from harness.campaigns.output.markdown_summary import relocated
 from harness.cli.test import progress_text
 from harness.executing.entries.journal_entry import Figures, figures
 from tests.harness.campaigns.entries import entry
-from tests.harness.campaigns.stored import CAUGHT, store
+from tests.harness.campaigns.stored import CAUGHT, store, summary_of
 from tests.text import mentions
 
 
@@ -23,21 +22,21 @@ from tests.text import mentions
     [
         ([], "passed", "every criterion"),
         ([{"verdict": "unknown"}], "inconclusive", "unknown runs: 1"),
-        ([{"verdict": "unknown"}, {"verdict": "invalid"}], "failed", "invalid runs: 1"),
+        ([{"verdict": "unknown"}, {"verdict": "invalid"}], "failed", "1 new failure"),
         ([{"verdict": "unknown", "refused": True}], "inconclusive", "could not start"),
-        ([{"verdict": "unknown", "refused": True}, {"verdict": "invalid"}], "failed", "invalid runs: 1"),
+        ([{"verdict": "unknown", "refused": True}, {"verdict": "invalid"}], "failed", "1 new failure"),
         ([{"verdict": "unknown", "failed": True}], "inconclusive", "bug in splitbrain"),
         ([{"verdict": "unknown"}, {"expect": "invalid", "cell": 5}], "failed", "not caught"),
     ],
 )
 def test_the_page_and_the_summary_begin_with_what_decided(tmp_path, other, word, reason):
     runs = [entry(n, **fields) for n, fields in enumerate([{}, CAUGHT, *other])]
-    judgement = store(tmp_path, runs)
+    store(tmp_path, runs)
     headline = re.search("<h1>(.*)</h1>", campaign_report(tmp_path).read_text())[1]
     assert mentions(headline, word.capitalize(), reason)
-    title, _, first, *_ = summary("c", runs, [], [], judgement).splitlines()
+    title, _, first, *_ = summary_of(tmp_path, runs).splitlines()
     assert title == f"# c: {word}"
-    assert judgement.passed or reason in first
+    assert reason in first.lower()
 
 
 def test_a_campaign_of_an_earlier_release_is_inconclusive_too(tmp_path):
@@ -47,9 +46,9 @@ def test_a_campaign_of_an_earlier_release_is_inconclusive_too(tmp_path):
 
 def test_expected_failures_are_nowhere_counted_as_invalid(tmp_path):
     runs = [entry(0), entry(1, verdict="unknown"), entry(2, expect="invalid", cell=9), entry(3, **CAUGHT)]
-    judgement = store(tmp_path, runs)
+    store(tmp_path, runs)
     page = campaign_report(tmp_path).read_text()
-    for text in (page, summary("c", runs, [], [figures(runs)], judgement)):
+    for text in (page, summary_of(tmp_path, runs)):
         assert mentions(text, "1 valid", "1 unknown", "1 failed as expected", "1 without", "invalid runs: 0")
         assert not re.search(r"\b(1 invalid|2 valid)", text)
     assert "tag invalid" not in page
@@ -65,9 +64,9 @@ def test_the_trend_keeps_its_fields_and_reads_older_lines():
 def test_links_work_from_a_copy_of_the_summary(tmp_path, name):
     directory = tmp_path / "my (store)" / "c"
     runs = [entry(rows={"Crashes](x)": "kill"})]
-    text = summary("c", runs, [], [], judge(Gate(), runs, [], 0))
+    text = summary_of(directory, runs)
     copy = tmp_path / name
-    [target] = re.findall(r"(?<!\\)\]\(([^\s()]+)\)", relocated(text, directory, copy))
+    _report, target = re.findall(r"(?<!\\)\]\(([^\s()]+)\)", relocated(text, directory, copy))
     assert (copy.parent / unquote(target)).resolve() == directory.resolve() / "runs/0/report.html"
 
 

@@ -8,10 +8,9 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.criteria.pass_criteria import Gate, Judgement, judge
+from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.campaigns.output.fault_table import Cell, fault_table
-from harness.campaigns.output.markdown_summary import summary
 from harness.campaigns.runner import read_state
 from harness.demos import cluster as demo
 from harness.errors import INVALID, OK, UNKNOWN
@@ -19,6 +18,7 @@ from harness.executing.entries.journal_entry import Entry, FaultEffects
 from tests.command_line import Call, refused
 from tests.docs import pages
 from tests.harness.campaigns.entries import entry
+from tests.harness.campaigns.stored import summary_of
 from tests.text import mentions
 
 EFFECTIVE, INEFFECTIVE = FaultEffects(effective=2, ineffective=1), FaultEffects(ineffective=1)
@@ -71,8 +71,8 @@ def test_only_a_campaign_with_rows_has_a_table() -> None:
     assert fault_table([entry()]) is None
 
 
-def test_labels_stay_text_in_markdown() -> None:
-    text = summary("c", [crashed(rows={"<b>|[x](y)": "kill"})], [], [], Judgement(True, [], 0))
+def test_labels_stay_text_in_markdown(tmp_path: Path) -> None:
+    text = summary_of(tmp_path, [crashed(rows={"<b>|[x](y)": "kill"})])
     assert "<b>" not in text
     assert "[x](y)" not in text
     assert "(runs/0/report.html)" in text
@@ -124,7 +124,7 @@ def test_protocols_shows_the_guarantees_and_their_limits(tmp_path: Path, call: C
     page = (folder / "report.html").read_text()
     assert re.findall(r'href="\./([^"]+)"', page.partition("</table>")[0]) == reports
     text = (folder / "summary.md").read_text()
-    assert all(report in text.partition("7 runs: ")[0] for report in reports)
+    assert all(report in text.partition("Pass criteria")[0] for report in reports)
 
 
 @pytest.mark.nightly

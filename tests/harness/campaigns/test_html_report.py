@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import html
+import re
 
 import pytest
 
+from harness.campaigns.output.failure_cards import evidence
 from harness.campaigns.output.html_report import campaign_report
+from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.report.assets import BYTES_MAX
+from harness.running.replay import recorded_failures
+from harness.storage.experiments import Experiments, Replay, write_experiments
 from tests.harness.campaigns.stored import write_state
+from tests.harness.report import synthetic
 from tests.text import mentions
 
 
@@ -59,7 +65,7 @@ def test_an_unexpected_run_comes_first_and_marks_its_combination(tmp_path):
     )
     assert mentions(page, "Failed</span>", "2 runs", "1 valid", "1 invalid")
     assert page.index('"Seed" class="num">77<') < page.index('"Seed" class="num">1<')
-    assert page.count('<tr data-state="surprise">') == 1
+    assert page.count('<tr data-state="surprise"') == 1
     assert '"tag invalid">1 invalid<' in page.partition("by combination")[2]
 
 
@@ -71,16 +77,16 @@ def test_a_hunt_is_met_by_one_catch_and_its_other_seeds_are_no_surprise(tmp_path
     seen = hunt | {"caught": True, "seeds": {"a:X": 1, "b:Y": 2}}
     page = write(tmp_path, runs, hunts=[seen])
     assert "1 of 1 planted bug caught" in page
-    assert '<tr data-state="surprise">' not in page
+    assert '<tr data-state="surprise"' not in page
     assert "a: X (seed 1), b: Y (seed 2)" in page
     # invalid, but not all that should have seen it did: what the gate does not accept, the page does not either
     missed = write(tmp_path, runs, hunts=[hunt | {"caught": False, "seeds": {"a:X": 1, "b:Y": None}}])
     assert "0 of 1 planted bug caught" in missed
-    assert missed.count('<tr data-state="surprise">') == 2
+    assert missed.count('<tr data-state="surprise"') == 2
     assert 'a: X (seed 1), b: Y <b class="tag invalid">not seen</b>' in missed
     # a bug caught in another cell does not count
     other = write(tmp_path, runs, hunts=[seen | {"cell": 5}])
-    assert other.count('<tr data-state="surprise">') == 2
+    assert other.count('<tr data-state="surprise"') == 2
 
 
 def test_runs_with_a_page_are_linked_and_others_are_not(tmp_path):
@@ -91,30 +97,61 @@ def test_runs_with_a_page_are_linked_and_others_are_not(tmp_path):
     assert 'href="runs/a%20b/report.html"' in page
 
 
-def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
-    (tmp_path / "runs/1/shrunk").mkdir(parents=True)
-    (tmp_path / "runs/1/shrunk/report.html").write_text("")
+def test_an_earlier_release_gets_a_card_for_each_kind_of_failure(tmp_path):
+    (tmp_path / "runs/1").mkdir(parents=True)
+    (tmp_path / "runs/1/report.html").write_text("")
     lost = {"verdict": "invalid", "anomalies": ["set-full:lost"]}  # as early releases stored it
-    odd = {"verdict": "invalid", "sign": "mine:odd", "why": "mine: 3 is odd"}
-    page = write(tmp_path, [entry(**lost), entry(**lost, seed=2, folder="runs/2"), entry(**odd), entry()])
-    failed = page[page.index(">Failures<") : page.index("Pass criteria")]
-    assert "</b>, in 2 runs" in failed
-    assert "set-full:lost" in failed
-    assert failed.count('<a href="runs/1/shrunk/test_shrunk.py">') == 2
-    assert mentions(failed, "3 is odd</b>", "mine:odd", "1 run", "register under partition, seed 1")
-    assert ">Failures<" not in write(tmp_path, [entry()])
+    odd = {
+        "verdict": "invalid",
+        "sign": "mine:odd",
+        "anomalies": ["mine:odd", "set-full:lost"],
+        "why": "3 is odd",
+    }
+    runs = [entry(**lost), entry(**lost, seed=2, folder="runs/2"), entry(**odd, folder="runs/3"), entry()]
+    known = [{"state": "again", "sign": "mine:odd", "system": "raft", "workload": "register"}]
+    _, first, second = write(tmp_path, runs, known=known).partition("Pass criteria")[0].split("<article")
+    assert mentions(first, "missing", ">new<", "2 of 4 runs", "1 more run", 'href="runs/1/report.html"')
+    assert mentions(second, "3 is odd", ">open<", "1 of 4 runs", "no experiment")
+    assert "<article" not in write(tmp_path, [entry()])
 
 
-def test_baseline_and_trend_are_shown(tmp_path):
-    trend = [
-        {"started": f"2026010{n}T000000Z", "runs": 10, "invalid": n, "unknown": 0, "ok_fraction": 0.5}
-        for n in range(3)
-    ]
-    page = write(tmp_path, [entry()], baseline=[entry(nemesis=[], seed=99)], trend=trend)
-    assert "Without faults" in page
-    assert '"num">99</td>' in page
-    assert "20260102T000000Z" in page
-    assert page.count("<g>") == 3
+def test_earlier_executions_of_a_hunt_count_its_short_runs(tmp_path):
+    short = {"valid": 20, "failures": {"set-full:lost": 10}}
+    hunt = {"tried": {"workloads": {}, "shapes": {}, "short": short}}
+    earlier = {"started": "20260102T030405Z", "runs": 0}  # as releases before 0.10.0 stored it
+    write(tmp_path / "20260102T030404Z-1", [], figures=earlier, **hunt)
+    page = write(tmp_path / "20260103T000000Z-1", [entry()], trend=[earlier], **hunt)
+    row = page.partition('id="executions"')[2]
+    assert mentions(row, "../20260102T030404Z-1/report.html", "2 Jan 2026, 03:04", ">30<", "1 new failure")
+
+
+@pytest.mark.parametrize(
+    ("status", "needs", "blamed"),
+    [
+        ({}, "no experiment", []),
+        ({"faults": [[]]}, "no fault", []),
+        ({"needs": [["kill"]]}, "<b>kill", ["kill"]),
+        ({"needs": [["kill"], ["disk:slow"]]}, "kill or disk:slow", ["kill", "disk"]),
+    ],
+)
+def test_only_a_fault_that_is_needed_is_blamed(tmp_path, status, needs, blamed):
+    failure = {"sign": "set-full:lost", "id": "abc1234", "description": "Lost write"}
+    failed = entry(verdict="invalid", identities=[failure], nemesis=["kill", "clock", "disk"], bite={})
+    known = [failure | {"state": "new", "system": "raft", "workload": "register", "runs": 1} | status]
+    page = write(tmp_path, [failed], known=known)
+    assert needs in page.partition('class="needs"')[2].partition("</p>")[0]
+    assert re.findall(r'scope="row">(\w+)</th><td [^>]*class="invalid"', page) == blamed
+
+
+def test_experiments_with_one_run_count_unless_another_run_contradicts_them(tmp_path):
+    synthetic.make(tmp_path, "linearizability")
+    earlier = Identity(recorded_failures(tmp_path)[0].sign)
+    assert evidence(tmp_path, earlier).types is None
+    assert "key 3" in evidence(tmp_path, earlier).headline
+    replays = [Replay([], 1, "no failure"), Replay(["partition"], 1, "same failure")]
+    write_experiments(tmp_path, Experiments(sign="", types=["partition", "kill"], replays=replays))
+    assert evidence(tmp_path, earlier, had=[["partition", "clock"]]).types == [["partition"]]
+    assert evidence(tmp_path, earlier, had=[["kill"]]).types is None
 
 
 def test_a_running_campaign_says_so(tmp_path):
@@ -128,7 +165,7 @@ def test_ten_thousand_runs_still_fit(tmp_path):
     page = write(tmp_path, runs)
     assert (tmp_path / "report.html").stat().st_size < BYTES_MAX
     assert mentions(page, "7,000 more", "campaign.json")
-    assert page.count('<tr data-state="surprise">') == 1
+    assert page.count('<tr data-state="surprise"') == 1
 
 
 @pytest.mark.parametrize("content", [None, b"{", b"[]", b'{"runs": 3}'])

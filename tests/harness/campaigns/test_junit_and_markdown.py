@@ -8,9 +8,10 @@ from xml.etree import ElementTree as ET
 from checkers.result import Result
 from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.output.junit import junit
-from harness.campaigns.output.markdown_summary import summary
 from harness.executing.entries.journal_entry import figures, recovery_s
 from tests.harness.campaigns.entries import entry
+from tests.harness.campaigns.stored import summary_of
+from tests.text import mentions
 
 NASTY = 'read "<5>" & \x00\x1b[31m | `x` \n\ufffe'
 
@@ -57,25 +58,25 @@ def test_a_green_campaign_has_no_failure() -> None:
     assert 'failures="0"' in text
 
 
-def test_the_summary_shows_what_to_look_at() -> None:
-    entries = [entry(0), entry(1, verdict="invalid", why=NASTY)]
-    text = summary(
-        "c",
-        entries,
-        [entry(-1, nemesis=[])],
-        [figures(entries, "20260101T000000Z")],
-        judge(Gate(), entries, [], 0),
-    )
+def test_the_summary_shows_what_to_look_at(tmp_path) -> None:
+    entries = [
+        entry(0),
+        entry(1, verdict="invalid", sign="set-full:lost"),
+        entry(2, verdict="unknown", why=NASTY),
+    ]
+    earlier = figures(entries, "20260101T000000Z")
+    text = summary_of(tmp_path, entries, baseline=[entry(-1, nemesis=[])], trend=[earlier])
     assert text.startswith("# c: failed")
-    assert "## Runs to investigate (1)" in text
-    assert "&lt;5>" in text
-    assert "\\|" in text
-    assert "20260101T000000Z" in text
+    assert mentions(
+        text.partition("## Pass")[0], "1 new failure", "### Acknowledged", "1 of 4 runs", "verdict (1)"
+    )
+    assert mentions(text, "&lt;5>", "\\|", "1 Jan 2026")
+    assert "NOT MET" not in text
     table = [line for line in text.splitlines() if line.startswith("|")]
     assert all(line.endswith("|") for line in table)
-    fine = summary("c", entries[:1], [], [], judge(Gate(), entries[:1], [], 0))
+    fine = summary_of(tmp_path, entries[:1])
     assert fine.startswith("# c: passed")
-    assert "Runs to investigate" not in fine
+    assert "###" not in fine
 
 
 def test_figures_add_up() -> None:

@@ -95,7 +95,7 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     since = state.known[0].since
     for page in ("summary.md", "report.html"):
         text = ((Path("store") / "c" / "latest") / page).read_text()
-        assert f"not reproduced: {NAME}" in text
+        assert mentions(text.partition("did not occur")[2], "not reproduced", *NAME.split(" ", 1))
     assert run(call, other)[2].known[0].since == since
     listed = call("known").out.splitlines()[1]
     assert listed.startswith(f"{NAME}  open   1 of 12")

@@ -71,7 +71,20 @@ def test_an_old_failure_hides_no_new_one(call, losing, code) -> None:
         signs = (["set-full:unexpected", *["set-full:lost"] * (n < lost)] for n in range(14))
         campaign(STORE, name, [run(n, verdict="invalid", anomalies=one) for n, one in enumerate(signs)])
     told = call("compare", "main", "branch")
-    assert (told.code, "set-full:lost" in told.out) == (code, bool(losing))
+    assert (told.code, "new violation" in told.out) == (code, bool(losing))
+
+
+def test_a_rare_new_violation_leads_the_comparison_with_the_counts_of_its_campaign(call) -> None:
+    lost = {"verdict": "invalid", "anomalies": ["set-full:unexpected", "set-full:lost"]}
+    campaign(STORE, "main", [run(n) for n in range(14)])
+    branch = campaign(STORE, "branch", [run(n, **lost) if n in (3, 4) else run(n) for n in range(14)])
+    (branch / "runs/3/report.html").write_text("")
+    told = call("compare", "main", "branch", "--report", "page.html")
+    assert told.code == 2
+    assert mentions(told.out.splitlines()[0], "branch has 2 new", "safety", "2 of 14")
+    header, *cards = Path("page.html").read_text().partition("Metrics")[0].split("<article")
+    assert "new violations of safety" in header
+    assert [mentions(card, "2 of 14 runs", f"{branch}/runs/3/report.html") for card in cards] == [True] * 2
 
 
 def test_only_measured_costs_are_compared(call) -> None:

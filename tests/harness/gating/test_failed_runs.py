@@ -37,10 +37,11 @@ def test_every_output_opens_with_the_node_and_only_files_for_tools_have_identifi
     page = reports.write(decision, tmp_path).read_text()
     markdown = reports.markdown(decision)
     verdict = next(line for line in printed(decision).splitlines() if line.startswith(decision.headline))
-    for opening in (verdict, markdown.splitlines()[2], page.split('class="reason">')[1].partition("<")[0]):
+    for opening in (verdict, markdown.splitlines()[2], page.split("<article")[1].split("<p>")[1]):
         assert mentions(opening, "power loss", "n0 could not start", ERROR)
     assert not any(SIGN in text for text in (markdown, printed(decision), page))
     assert mentions(reports.junit(decision), SIGN)
+    assert "](report.html)" in (tmp_path / "summary.md").read_text()
     assert json.loads((tmp_path / "gate.json").read_text())["sections"][0]["answer"]["findings"][0][
         "anomalies"
     ]

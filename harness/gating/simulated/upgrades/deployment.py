@@ -266,8 +266,10 @@ def _summary(new: System, simulation: Simulation, real: Upgrade | None, *, can_b
     crossed = [carrier for carrier in carriers if carrier in simulation.crossed]
     text = (
         f"Compared {count(len(carriers), 'type')} of messages and records, of which {len(crossed)} crossed "
-        f"versions in {count(simulation.runs, 'simulated upgrade')} under faults"
+        f"versions in {count(simulation.checked, 'simulated upgrade')} under faults"
     )
+    if unchecked := simulation.runs - simulation.checked:
+        text += f" ({unchecked:,} more failed or could not be checked)"
     if not can_be_real:
         return f"{text}."
     if _has_result(real):
