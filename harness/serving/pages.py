@@ -17,7 +17,7 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from harness.campaigns.output.failure_cards import UNKNOWN_NEEDS, Card, Evidence, evidence
+from harness.campaigns.output.failure_cards import UNKNOWN_NEEDS, Card, FailureEvidence, evidence
 from harness.campaigns.results.recurrence import STATE_WORDS
 from harness.errors import UsageError
 from harness.executing.entries.verdict_counts import LABELS
@@ -233,7 +233,7 @@ class Site:
             commands=list(self._commands(failure, smallest)),
         )
 
-    def _evidence(self, record: Record) -> Evidence | None:
+    def _evidence(self, record: Record) -> FailureEvidence | None:
         """Describe the newest run of a failure that still has its files."""
         for seen in (record.last, *reversed(record.trend), record.first):
             if seen is None or not seen.run or inside(self.root, f"{seen.run}/{RUN_FILE}") is None:

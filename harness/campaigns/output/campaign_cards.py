@@ -14,7 +14,7 @@ from harness.campaigns.failures.distinct_failures import distinct
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.failure_cards import (
     Card,
-    Evidence,
+    FailureEvidence,
     accept_command,
     evidence,
     regression_link,
@@ -42,7 +42,7 @@ class Described(NamedTuple):
 
     card: Card
     runs: list[Entry]
-    evidence: Evidence
+    evidence: FailureEvidence
 
 
 def describe_failures(state: State, campaign: Path) -> list[Described]:

@@ -56,7 +56,7 @@ class Card(msgspec.Struct, kw_only=True):
     commands: list[Command] = []
 
 
-class Evidence(NamedTuple):
+class FailureEvidence(NamedTuple):
     """What the stored runs of a failure show."""
 
     headline: str
@@ -77,7 +77,7 @@ def evidence(
     *,
     needs: Sequence[Sequence[str]] | None = None,
     had: Sequence[Sequence[str]] = (),
-) -> Evidence:
+) -> FailureEvidence:
     """Describe a ``failure`` of the stored ``run``, by default its worst. The run's files may have been deleted.
 
     Its known ``needs``, and the types of faults that its other runs ``had``, outweigh the experiments with this one
@@ -85,7 +85,7 @@ def evidence(
     """
     if record is not None:
         needs, had = record.needs, [example.faults for example in record.examples]
-    found = Evidence("", UNKNOWN_NEEDS, run)
+    found = FailureEvidence("", UNKNOWN_NEEDS, run)
     with suppress(UsageError, OSError):
         if failures := recorded_failures(run):
             found = _of_smallest(run, failure or failures[0])
@@ -105,7 +105,7 @@ def _families(types: Iterable[str]) -> set[str]:
     return {name.partition(":")[0] for name in types}
 
 
-def _of_smallest(run: Path, failure: Identity) -> Evidence:
+def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
     shrunk = shrunk_directory(run, failure)
     smallest = run if read_shrunk(shrunk) is None else shrunk
     case = of_run(run_reader.read(smallest))
@@ -122,14 +122,14 @@ def _of_smallest(run: Path, failure: Identity) -> Evidence:
     # Earlier releases did not record which faults had begun, and left the description empty too.
     faults = list(shown.faults) if shown and failure.description else None
     if not has_faults or faults == []:
-        return Evidence(sentence, _in_words([[]]), smallest, [[]])
+        return FailureEvidence(sentence, _in_words([[]]), smallest, [[]])
     replayed = None if secondary else _needed_in_replays(case)
     if replayed is not None:
-        return Evidence(sentence, f"{_in_words([replayed])} (from replays)", smallest, [replayed])
+        return FailureEvidence(sentence, f"{_in_words([replayed])} (from replays)", smallest, [replayed])
     if faults and case.is_smallest:
-        return Evidence(sentence, f"{_in_words([faults])} (from shrinking)", smallest, [faults])
+        return FailureEvidence(sentence, f"{_in_words([faults])} (from shrinking)", smallest, [faults])
     had = f" (this run had {listing(faults)})" if faults else ""
-    return Evidence(sentence, UNKNOWN_NEEDS + had, smallest)
+    return FailureEvidence(sentence, UNKNOWN_NEEDS + had, smallest)
 
 
 def _needed_in_replays(case: Case) -> list[str] | None:

@@ -41,10 +41,6 @@ from harness.storage.store import CAMPAIGN_FILE, write_atomic
 
 ROWS_MAX = 3000
 """The table of runs has at most this many rows."""
-BARS_MAX = 60
-"""The chart of the trend has at most this many bars."""
-BAR_FILL = 0.8
-"""A bar takes this share of its slot's width, and the rest is the gap to the next one."""
 WHY_MAX = 400
 """The reason for a run's verdict is shortened to this many characters."""
 REWRITTEN_MAX = 5
@@ -105,7 +101,7 @@ def campaign_report(folder: Path) -> Path:
         FaultTable([], {}) if coverage else fault_table(runs, conclusion) or default_table(runs, conclusion)
     )
     limitations = campaign_limitations.limitations(runs, coverage)
-    is_weak = conclusion.verdict == "valid" and having(limitations, Effect.WEAK)  # only before 0.10.0
+    is_weak = conclusion.verdict == "valid" and having(limitations, Effect.INCONCLUSIVE)  # only before 0.10.0
     text = assets.render(
         "campaign.html.j2",
         ("commands.js", "campaign.js"),
@@ -252,20 +248,3 @@ def _coverage_values(coverage: Tried) -> dict[str, Any]:
 def _rarest_first(counts: dict[str, int]) -> list[tuple[str, int]]:
     names = sorted(counts, key=lambda name: (counts[name], name))
     return [(name, counts[name]) for name in names]
-
-
-def bars(trend: Sequence[RunTally]) -> list[tuple[float, ...]]:
-    """Return a bar for each recent execution: (left, width, valid, invalid and unknown heights), in percent."""
-    executions = trend[-BARS_MAX:]
-    if len(executions) <= 1:  # One execution shows no trend.
-        return []
-    slot_width = 100 / len(executions)
-    chart = []
-    for index, tally in enumerate(executions):
-        runs = max(tally.runs, 1)
-        invalid = 100 * tally.invalid / runs
-        unknown = 100 * tally.unknown / runs
-        valid = 100 - invalid - unknown
-        bar = (index * slot_width, slot_width * BAR_FILL, valid, invalid, unknown)
-        chart.append(tuple(round(percent, 2) for percent in bar))
-    return chart
