@@ -258,7 +258,7 @@ class Handler(BaseHTTPRequestHandler):
             self._explain(HTTPStatus.BAD_REQUEST, "These cannot be compared", f"{str(e).rstrip('.')}.")
             return
         links = [f"{pages.ALL_RUNS}?campaign={quote(name)}" for name, _, _ in names]
-        self._page(comparison_page(found, (links[0], links[1])), HTML)
+        self._page(comparison_page(found, (links[0], links[1]), f"store/{quote(names[1][0])}"), HTML)
 
     def _missing(self) -> None:
         self._explain(

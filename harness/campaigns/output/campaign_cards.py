@@ -152,22 +152,25 @@ def further_reasons(state: State) -> list[Criterion]:
 
 def with_causes(table: FaultTable, failures: Sequence[Described]) -> FaultTable:
     """Return the table in which only the faults that a failure is known to need are marked as failing."""
-    by_run: dict[str, list[Described]] = {}
-    for failure in failures:
+    by_run: dict[str, list[int]] = {}
+    for position, failure in enumerate(failures):
         for run in failure.runs:
-            by_run.setdefault(run.folder, []).append(failure)
+            by_run.setdefault(run.folder, []).append(position)
     rows = {
-        label: [cell and _with_cause(cell, label, by_run) for cell in cells]
+        label: [cell and _with_cause(cell, label, failures, by_run) for cell in cells]
         for label, cells in table.rows.items()
     }
     return FaultTable(table.columns, rows)
 
 
-def _with_cause(cell: Cell, label: str, by_run: Mapping[str, Sequence[Described]]) -> Cell:
+def _with_cause(
+    cell: Cell, label: str, failures: Sequence[Described], by_run: Mapping[str, Sequence[int]]
+) -> Cell:
+    """``by_run`` has the positions of each failed run's ``failures``."""
     failed = [run for run in cell.runs if run.folder in by_run]
     if cell.result != "invalid" or not failed:
         return cell
-    seen = list({id(failure): failure for run in failed for failure in by_run[run.folder]}.values())
+    seen = [failures[position] for position in sorted({n for run in failed for n in by_run[run.folder]})]
     fault = cell.run.rows[label]
     blaming = [failure for failure in seen if not fault or failure.evidence.blames(fault)]
     result = f"{len(failed):,} of {count(len(cell.runs), 'run')} failed"

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from checkers.result import Verdict
+from harness.campaigns.output.markdown_summary import relocated
 from harness.campaigns.results.journal import read_journal
 from harness.campaigns.runner import read_state
 from harness.campaigns.scheduling.run_queues import split_into_queues
@@ -334,4 +335,6 @@ def test_copies_for_continuous_integration(call: Call, monkeypatch: pytest.Monke
     install(monkeypatch, lambda _: "valid")
     run(call, CAMPAIGN, "--junit", "j.xml", "--summary", "s.md")
     assert Path("j.xml").read_text() == (newest() / "junit.xml").read_text()
-    assert Path("s.md").read_text() == (newest() / "summary.md").read_text()
+    assert Path("s.md").read_text() == relocated(
+        (newest() / "summary.md").read_text(), newest(), Path("s.md")
+    )
