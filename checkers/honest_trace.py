@@ -7,6 +7,7 @@ the run, because its misbehaviour may have corrupted its own state.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import batched, chain
 
 from checkers.faults import HONESTY, faults
 from checkers.history import Op
@@ -14,6 +15,7 @@ from checkers.record import TraceEvent
 
 LYING = "lying"
 """the trace event of a node on which a Byzantine fault was injected"""
+BLOCK_EVENTS = 256
 
 
 class ByzantineFilter:
@@ -46,8 +48,8 @@ class HonestTrace:
         self._trace = trace
 
     def __iter__(self) -> Iterator[TraceEvent]:
-        honest = ByzantineFilter()
-        return (event for event in self._trace if honest.accepts(event.node, event.kind))
+        blocks = batched(self._trace, BLOCK_EVENTS, strict=False)
+        return chain.from_iterable(map(ByzantineFilter().accepted, blocks))
 
 
 def liars(history: Iterable[Op]) -> tuple[str, ...]:

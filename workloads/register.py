@@ -91,7 +91,7 @@ class Mix(msgspec.Struct, frozen=True):
             return self
         i = self.keys.keys.index(op.key)
         value = op.value[1] if op.f == "cas" else op.value
-        if isinstance(value, str | list | dict) and len(str(value)) > ECHO_MAX:
+        if isinstance(value, (str, list, dict)) and len(str(value)) > ECHO_MAX:
             return self
         seen = (*self.seen[:i], value, *self.seen[i + 1 :])
         return Mix(

@@ -26,14 +26,14 @@ PASSED_MAX = 20_000
 def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
     """Return the [term, request id] entries of an ``append`` event, or raise MalformedHistoryError."""
     entries = event.data.get("entries")
-    if not isinstance(entries, list | tuple):
+    if not isinstance(entries, (list, tuple)):
         raise MalformedHistoryError(
             f"trace event {event.index}: the append event of {event.node} must have a list of entries, got "
             f"{entries!r}"
         )
     for entry in entries:
         if not (
-            isinstance(entry, list | tuple)
+            isinstance(entry, (list, tuple))
             and len(entry) == 2
             and type(entry[0]) is int
             and isinstance(entry[1], str)

@@ -56,7 +56,7 @@ def refused(error: Any) -> bool:
 
 def error_code(error: Any) -> int | None:
     """Return the code in an op's ``error``: a number, ``[code, text]`` or ``{"code": ...}``."""
-    if isinstance(error, list | tuple) and error:
+    if isinstance(error, (list, tuple)) and error:
         error = error[0]
     elif isinstance(error, dict):
         error = error.get("code")

@@ -113,6 +113,47 @@ def _as_set(links: Iterable[Link]) -> Container[Link]:
 class SimCluster:
     """The nodes of a system in one simulated world. Time passes only in ``drive``."""
 
+    # Python reads the attributes of an object slowly if its dictionary has more than 30.
+    __slots__ = (
+        "_armed",
+        "_batch_ns",
+        "_books",
+        "_client_stream",
+        "_drain_ns",
+        "_earlier_bytes",
+        "_earlier_syncs",
+        "_fair",
+        "_has_core",
+        "_in_force",
+        "_leader",
+        "_manual",
+        "_mixed",
+        "_nodes",
+        "_pace",
+        "_pauses",
+        "_prompts",
+        "_roles",
+        "_roster",
+        "_setting",
+        "_system",
+        "_traps",
+        "_troubled",
+        "_voters",
+        "_waiting",
+        "capabilities",
+        "core",
+        "examples",
+        "idle",
+        "invariants",
+        "may_lie",
+        "nodes",
+        "positions",
+        "replicated_ns",
+        "size",
+        "tasks",
+        "world",
+    )
+
     def __init__(
         self,
         spec: RunSpec,
@@ -304,9 +345,9 @@ class SimCluster:
     def mailbox(self) -> SimMailbox:
         return SimMailbox()
 
-    async def receive(self, mailbox: Mailbox, deadline_ns: int | None) -> Any:
+    def receive(self, mailbox: Mailbox, deadline_ns: int | None) -> Coroutine[Any, Any, Any]:
         assert isinstance(mailbox, SimMailbox)
-        return await self.tasks.receive(mailbox, deadline_ns)
+        return self.tasks.receive(mailbox, deadline_ns)
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         self.tasks.spawn(coroutine)

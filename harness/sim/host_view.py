@@ -20,12 +20,14 @@ _decoder = cache(msgspec.msgpack.Decoder)
 class HostView:
     """One node, as it will be once ``effects`` are performed."""
 
-    def __init__(self, world: World, node: SimNode) -> None:
+    def __init__(self, world: World, node: SimNode, *, has_timers: bool) -> None:
         self._world = world
         self._node = node
         self.log = node._storage._audit  # noqa: SLF001
         self.effects: Sequence[Any] = ()
         """those of the step that is being checked, if it is this node's"""
+        self._has_timers = has_timers
+        """whether ``follow_timers`` is told of every step"""
         self._timers: set[str] = set()
 
     def follow_timers(self, event: Any) -> None:
@@ -43,6 +45,7 @@ class HostView:
 
     @property
     def timers(self) -> frozenset[str]:
+        assert self._has_timers, "timers are followed only for the invariants of users"
         return frozenset(self._timers if self._node.up else ())
 
     @property

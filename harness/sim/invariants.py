@@ -62,9 +62,11 @@ class Invariants:
             Declared(one, system, self._hosts) for one in system.invariants if isinstance(one, Declaration)
         ]
         self._stepwise = [make() for make in system.step_invariants if is_own is None]
-        self._watching_hosts: list[Any] = [one for one in self._stepwise if isinstance(one, WatchesHosts)]
-        for one in self._watching_hosts:
+        watching_hosts = [one for one in self._stepwise if isinstance(one, WatchesHosts)]
+        for one in watching_hosts:
             one.hosts = self._hosts
+        self._follows_timers = not all(map(_is_built_in, watching_hosts))
+        """The built-in invariants keep their own record of timers."""
         self.checks_states = bool(self._holding)
         self.checks_steps = bool(self._stepwise or self._declared)
         """whether ``check`` and ``check_step`` have anything to do"""
@@ -108,7 +110,7 @@ class Invariants:
         host.effects = effects if isinstance(effects, (list, tuple)) else ()
         if self._declared:
             self._check_declared(core, Step(node, event, self._world.time, is_own_clock=False))
-        if self._watching_hosts:
+        if self._follows_timers:
             host.follow_timers(event)
         if self._stepwise:
             self._check_stepwise(node, core, event, effects, now)
@@ -117,7 +119,7 @@ class Invariants:
 
     def _add_node(self, node: str, core: Core) -> HostView:
         self._policies[node] = Policy(_is_built_in(core), partial(self._warn, node))
-        self._hosts[node] = HostView(self._world, self._nodes[node])
+        self._hosts[node] = HostView(self._world, self._nodes[node], has_timers=self._follows_timers)
         return self._hosts[node]
 
     def _check_declared(self, core: Core, step: Step) -> None:
@@ -140,7 +142,8 @@ class Invariants:
         try:
             for invariant in self._stepwise:
                 try:
-                    result = invariant(node, core, event, effects, now)
+                    # Calling the object itself would leave the interpreter's loop and enter a new one.
+                    result = invariant.__call__(node, core, event, effects, now)
                 except Exception as e:  # noqa: BLE001  as in ``_violation``
                     is_rule = isinstance(e, AssertionError)
                     broken = _raised(invariant, e)._replace(rule=_rule_of(e) if is_rule else "")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from copy import deepcopy
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -20,7 +20,7 @@ _SCALARS = frozenset({int, str, float, bool, bytes, type(None)})
 _ABSENT = object()
 
 
-class Step(NamedTuple):
+class Step(msgspec.Struct, frozen=True):
     """A step of a node, as a failure names it."""
 
     node: str

@@ -61,16 +61,18 @@ FORMS: dict[str, tuple[dict[str, Callable[[Any], bool]], ...]] = {
     "echo": ({"echo": _is_any},),
 }
 """type of request -> the sets of fields that it may have, each field with a test of its value"""
+_FORM_OF = {(kind, frozenset({"type", *form})): form for kind, forms in FORMS.items() for form in forms}
 
 
 def validity(body: Body) -> bool | None:
     """Return whether a request is valid; None if it has a type or further fields that are not specified here."""
-    kind, names = body.get("type"), body.keys() - {"type"}
-    forms = FORMS.get(kind, ()) if type(kind) is str else ()
-    for form in forms:
-        if names == form.keys():
-            return all(is_fit(body[name]) for name, is_fit in form.items())
-    return False if any(names < form.keys() for form in forms) else None
+    kind = body.get("type")
+    if type(kind) is not str:
+        return None
+    names = frozenset(body)
+    if (form := _FORM_OF.get((kind, names))) is not None:
+        return all(is_fit(body[name]) for name, is_fit in form.items())
+    return False if any(names < {"type", *form} for form in FORMS.get(kind, ())) else None
 
 
 def is_write(body: Body) -> bool:
@@ -91,6 +93,8 @@ def require_reply(body: Body, reply: Body, expected: Body) -> None:
 
 def _agrees(body: Body, found: Any, expected: Any) -> bool:
     """Compare as JSON. A set has no order, and a poll may return only the first messages."""
+    if type(found) is type(expected) is str:
+        return found == expected
     if _canonical(found) == _canonical(expected):
         return True
     if body == {"type": "read"} and type(found) is type(expected) is list:

@@ -65,7 +65,7 @@ def _sizes(core: Any) -> Iterator[tuple[str, int]]:
         slots = [name for kind in type(part).__mro__ for name in getattr(kind, "__slots__", ())]
         for name in (*slots, *getattr(part, "__dict__", ())):
             value: Any = getattr(part, name, None)
-            is_table = isinstance(value, dict | list | set | deque)
+            is_table = isinstance(value, (dict, list, set, deque))
             is_part = type(value).__module__.startswith(package) and not hasattr(value, "__struct_fields__")
             if (is_table or is_part) and not any(value is other for other in seen):
                 seen.append(value)

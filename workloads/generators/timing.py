@@ -46,16 +46,13 @@ class Spaced(msgspec.Struct, frozen=True):
             return None
         op, after = answer
         if isinstance(op, Pending):
-            return PENDING, self._advance(after, self.next_ns)
+            return PENDING, Spaced(self.gap_ns, after, self.randomized, self.next_ns)
         op.time = max(op.time, self.next_ns)
         gap_ns = spacing(self.gap_ns, ctx.stream) if self.randomized else self.gap_ns
-        return op, self._advance(after, op.time + gap_ns)
+        return op, Spaced(self.gap_ns, after, self.randomized, op.time + gap_ns)
 
     def update(self, ctx: Context, op: Op) -> Gen:
-        return self._advance(self.gen.update(ctx, op), self.next_ns)
-
-    def _advance(self, gen: Gen, next_ns: int) -> Spaced:
-        return Spaced(self.gap_ns, gen, self.randomized, next_ns)
+        return Spaced(self.gap_ns, self.gen.update(ctx, op), self.randomized, self.next_ns)
 
 
 class Sleep(msgspec.Struct, frozen=True):

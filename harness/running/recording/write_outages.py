@@ -22,11 +22,14 @@ def outages_s(subject: Subject, history: Sequence[Op]) -> dict[str, float]:
     the recovery is measured from its end, unless a write succeeded before. Both last until a write that began
     later is acknowledged.
     """
+    removing = [fault for fault in faults(history) if fault.family in REMOVING]
+    if not removing:
+        return {}
     reads = subject.workload.reads
     writes = Service((operation for operation in operations(history) if operation.f not in reads), Ending.OK)
     longest_s: dict[str, float] = {}
-    for fault in faults(history):
-        if fault.family not in REMOVING or fault.start is None:
+    for fault in removing:
+        if fault.start is None:
             continue
         leaves_quorum = 0 < len(fault.targets) <= subject.may_fail(subject.spec.nodes)
         if leaves_quorum:

@@ -10,7 +10,7 @@ harness/running/recording/history_checksums.py and harness/sim/frame_balance.py.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Coroutine, Mapping, Sequence
 from typing import Any
 
 from checkers.faults import CLOCK, LIFE, Fault, away, faults
@@ -61,7 +61,7 @@ class Attempts:
             client, msg_id, self._wire.call(client, node, body, msg_id, timeout_ns)
         )
 
-    async def ask_all(
+    def ask_all(
         self,
         client: str,
         nodes: Sequence[str],
@@ -69,9 +69,9 @@ class Attempts:
         msg_id: int,
         timeout_ns: int,
         believe: Believe,
-    ) -> dict[str, Any]:
+    ) -> Coroutine[Any, Any, dict[str, Any]]:
         asked = self._wire.ask_all(client, nodes, body, msg_id, timeout_ns, believe)
-        return await self._note_outcome(client, msg_id, asked)
+        return self._note_outcome(client, msg_id, asked)
 
     async def _note_outcome(
         self, client: str, msg_id: int, call: Awaitable[dict[str, Any]]

@@ -221,6 +221,43 @@ class Disk:
 class Node:
     """One process of a node: its state before the step, and what it has asked its host to do."""
 
+    # Python reads the attributes of an object slowly if its dictionary has more than 30.
+    __slots__ = (
+        "announced",
+        "arrivals",
+        "beat",
+        "bound_ns",
+        "busy_ns",
+        "chunk",
+        "chunks",
+        "cluster",
+        "commit",
+        "core",
+        "disk",
+        "download",
+        "figures",
+        "founders",
+        "heard_ns",
+        "last_index",
+        "leader",
+        "log",
+        "longest_pause_ns",
+        "machine",
+        "members",
+        "needs_deliveries",
+        "needs_restart",
+        "reign",
+        "relayed",
+        "removed_at",
+        "role",
+        "started",
+        "supporters",
+        "term",
+        "timers",
+        "version",
+        "vote",
+    )
+
     def __init__(self, cluster: Cluster, core: Raft) -> None:
         self.cluster, self.core = cluster, core
         self.founders = core.configurations._founders
