@@ -44,7 +44,7 @@ def whole_state(core: object) -> dict[str, str]:
                 found[path] = text
             if parts:
                 seen[id(value)] = path, value
-                pending += ((path + name, part, depth + 1) for name, part in parts)
+                pending += [(path + name, part, depth + 1) for name, part in parts]
     if pending:
         found["(not shown)"] = f"{len(pending)} deeper values"
     return found
@@ -57,16 +57,14 @@ def _honest(value: object) -> object:
 def _parts(value: object) -> tuple[str, list[tuple[str, Any]]]:
     """Return the text for a value, and its parts that are described on their own."""
     if isinstance(value, dict):
-        return _items(value.items())
-    if is_outbox(value):
-        return OUTBOX, []
+        return _entries(value)
     if isinstance(value, (list, deque)):
-        return _items(enumerate(value))
+        return (OUTBOX, []) if is_outbox(value) else _items(value)
     text = "" if is_opaque(value) else text_of(value, TEXT_MAX)
     if 0 < len(text) < TEXT_MAX and " object>" not in text and _is_record(value):
         return text, []
     if isinstance(value, tuple):
-        return _items(enumerate(value))
+        return _items(value)
     parts = [(f".{name}", part) for name, part in attributes(value)]
     return text.partition("(")[0] if parts else text, parts
 
@@ -77,9 +75,17 @@ def _is_record(value: object) -> bool:
     return bool(settings.frozen) if settings else not hasattr(value, "__dict__")
 
 
-def _items(items: Iterable[tuple[object, object]]) -> tuple[str, list[tuple[str, Any]]]:
-    listed = list(items)
-    text = {0: "empty", 1: "1 item"}.get(len(listed), f"{len(listed)} items")
-    if len(listed) > ITEMS_MAX:
-        text += f"; the last {ITEMS_MAX} are shown"
-    return text, [(f"[{text_of(key, TEXT_MAX)}]", item) for key, item in listed[-ITEMS_MAX:]]
+def _entries(mapping: dict[Any, Any]) -> tuple[str, list[tuple[str, Any]]]:
+    listed = list(mapping.items())
+    return _counted(len(listed)), [(f"[{text_of(key, TEXT_MAX)}]", item) for key, item in listed[-ITEMS_MAX:]]
+
+
+def _items(sequence: Iterable[object]) -> tuple[str, list[tuple[str, Any]]]:
+    listed = list(sequence)
+    last = range(len(listed))[-ITEMS_MAX:]
+    return _counted(len(listed)), [(f"[{index}]", listed[index]) for index in last]
+
+
+def _counted(count: int) -> str:
+    text = {0: "empty", 1: "1 item"}.get(count, f"{count} items")
+    return f"{text}; the last {ITEMS_MAX} are shown" if count > ITEMS_MAX else text

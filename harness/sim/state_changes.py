@@ -34,12 +34,12 @@ def snapshot(core: object) -> dict[str, str]:
         elif (
             callable(value)
             or is_outbox(value)
-            or (not isinstance(value, tuple | frozenset | frozendict) and id(value) in seen)
+            or (not isinstance(value, (tuple, frozenset, frozendict)) and id(value) in seen)
         ):
             continue
-        elif isinstance(value, dict | frozendict | list | deque) and depth < DEPTH_MAX:
+        elif isinstance(value, (dict, frozendict, list, deque)) and depth < DEPTH_MAX:
             seen[id(value)] = value
-            items = list(value.items() if isinstance(value, dict | frozendict) else enumerate(value))
+            items = list(value.items() if isinstance(value, (dict, frozendict)) else enumerate(value))
             if len(items) > ITEMS_MAX:
                 found[path] = f"{len(items)} items, ending with {text_of(items[-1][1])}"
             else:
@@ -73,7 +73,7 @@ def is_opaque(value: object) -> bool:
 def attributes(value: object) -> Iterator[tuple[str, Any]]:
     slots = (name for kind in type(value).__mro__ for name in vars(kind).get("__slots__", ()))
     hidden = getattr(type(value), HIDDEN, ())
-    hidden = hidden if isinstance(hidden, tuple | list | set | frozenset) else (hidden,)
+    hidden = hidden if isinstance(hidden, (tuple, list, set, frozenset)) else (hidden,)
     for name in (*getattr(value, "__dict__", ()), *slots):
         if not name.startswith("__") and name not in hidden and hasattr(value, name):
             yield name, getattr(value, name)

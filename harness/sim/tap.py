@@ -27,6 +27,8 @@ UNTOLD = frozenset({usage.KIND, "invariants", "compatibility"})
 Handler = Callable[..., list[Any]]
 """a core's method that takes an event or a batch and the time, and returns effects"""
 
+_encode = msgspec.json.Encoder(enc_hook=repr).encode
+
 
 class Reached(BaseException):
     """Ends a replay at the step that was asked for."""
@@ -65,7 +67,7 @@ class Tap:
 
     def parts(self, bytes_s: int) -> tuple[Callable[..., SimNode], Callable[..., SimLink]]:
         """Return the makers of nodes and links. ``bytes_s`` is the bandwidth of a link, or 0 for no limit."""
-        if self._periods is not None and not self._periods:
+        if self.has_recorded:
             return partial(TappedNode, self), partial(NarrowLink, bytes_s) if bytes_s else SimLink
         link = partial(TappedNarrowLink, self, bytes_s) if bytes_s else partial(TappedLink, self)
         return partial(TappedNode, self), link
@@ -76,6 +78,11 @@ class Tap:
 
     def acted(self, node: TappedNode) -> None:
         """Take note that a node has handled an event, or has crashed."""
+
+    @property
+    def has_recorded(self) -> bool:
+        """Whether all periods are over."""
+        return self._periods is not None and not self._periods
 
     @property
     def is_recording(self) -> bool:
@@ -137,7 +144,7 @@ def _plain(value: Any) -> dict[str, Any]:
     if isinstance(value, msgspec.Struct):
         value = msgspec.structs.asdict(value)
     try:
-        plain = msgspec.json.decode(msgspec.json.encode(value, enc_hook=repr))
+        plain = msgspec.json.decode(_encode(value))
     except TypeError, ValueError, OverflowError, RecursionError:
         plain = (
             {k: repr(v) for k, v in value.items() if type(k) is str} if type(value) is dict else repr(value)
@@ -226,9 +233,10 @@ class TappedNode(SimNode):
         return []
 
     def request(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
-        fields = {**_plain(body), "msg_id": msg_id}
-        type_ = str(fields.pop("type", ""))
-        self.expect(self._tap.activity(kinds.REQUEST, client, dst=self.name, type=type_, body=fields))
+        if not self._tap.has_recorded:
+            fields = {**_plain(body), "msg_id": msg_id}
+            type_ = str(fields.pop("type", ""))
+            self.expect(self._tap.activity(kinds.REQUEST, client, dst=self.name, type=type_, body=fields))
         super().request(client, msg_id, body)
 
     def _replied(self, reply: Callable[..., None], node: str, client: str, msg_id: int, body: Any) -> None:
