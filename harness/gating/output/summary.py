@@ -50,7 +50,10 @@ class Point(NamedTuple):
     @property
     def is_always_shown(self) -> bool:
         """Whether the terminal shows the point even if that exceeds its limit of lines."""
-        return self.finding is not None and (self.finding.may_be_old or self.section.question == CHECKED)
+        finding = self.finding
+        return (
+            finding is not None and finding.warns and (finding.may_be_old or self.section.question == CHECKED)
+        )
 
 
 class Action(NamedTuple):
@@ -201,34 +204,16 @@ def row_evidence(section: Section) -> str:
 
 def skipped_after_failure(decision: Decision) -> str:
     """Return a sentence that lists what was skipped because the change had failed, or "" if nothing was."""
-    skipped_sections = []
-    asked_systems = set()
+    asked_systems = {section.protocol for section in rows(decision)} - {""}
+    left_out: dict[str, None] = {}
     for section in decision.sections:
-        if skipped.is_after_failure(section.answer):
-            skipped_sections.append(section)
-        elif section.protocol:
-            asked_systems.add(section.protocol)
-
-    # A system that was skipped entirely is named once, in place of all its questions.
-    systems: list[str] = []
-    questions: list[str] = []
-    for section in skipped_sections:
-        system = section.protocol
-        if system and system not in asked_systems:
-            if system not in systems:
-                systems.append(system)
-        elif section.question != CHECKED:
-            suffix = f" ({system})" if system and len(asked_systems) > 1 else ""
-            questions.append(section.statement + suffix)
-
-    parts = []
-    if questions:
-        parts.append(listing(questions, limit=len(questions)))
-    if systems:
-        parts.append(f"all checks of {listing(systems, limit=len(systems))}")
-    if not parts:
-        return ""
-    return f"Skipped after the failure: {'; '.join(parts)}."
+        if not skipped.is_after_failure(section.answer) or section.question == CHECKED:
+            continue
+        if section.protocol and section.protocol not in asked_systems:
+            left_out[f"all checks of {section.protocol}"] = None
+        else:
+            left_out[row_label(decision, section)] = None
+    return f"Skipped after the failure: {listing(list(left_out), len(left_out))}." if left_out else ""
 
 
 def sentence(phrase: str) -> str:

@@ -19,10 +19,8 @@ from harness.gating.results.decision import Decision, Section
 
 COLUMNS = 100
 """The terminal is assumed to be this wide. A longer line wraps, and counts as several."""
-FAILURE_LINES_MAX = 13
-"""The summary of a failed or inconclusive gate leaves out further points that would make it longer than this."""
-PASS_LINES_MAX = 12
-"""A pass is summarized in this many lines, including the verdict. Warnings that are always shown do not count."""
+LINES_MAX = 13
+"""The summary leaves out further points that would make it longer than this, except those that are always shown."""
 SOURCE_LINES_MAX = 4
 """The code that a failure is blamed on is cut to this many lines."""
 LABEL_WIDTH = 11
@@ -30,13 +28,8 @@ LABEL_WIDTH = 11
 ELLIPSIS = "..."
 INDENT = " " * len("next: ")
 """A line with this indentation continues the line above it."""
-STYLES = {
-    "passed": "green",
-    "failed": "red",
-    "warning": "yellow",
-    "not tested": "yellow",
-    "undecided": "yellow",
-}
+STYLES = {"passed": "green", "accepted": "green", "failed": "red", "not checked": None}
+"""Any other result is yellow."""
 
 
 class TerminalLine(NamedTuple):
@@ -46,49 +39,44 @@ class TerminalLine(NamedTuple):
 
 def lines(decision: Decision, report: Path) -> list[TerminalLine]:
     """Return the results and what to look at, followed by the verdict, the report's path and the next command."""
-    if decision.blocking_sections:
-        return _lines_of_failure(decision, report)
-    return _lines_of_pass(decision, report)
-
-
-def _lines_of_pass(decision: Decision, report: Path) -> list[TerminalLine]:
-    """Return the lines of a gate whose answers all pass."""
     points = summary.points(decision)
-    results = _result_lines(decision) + _tolerated_lines(decision)
-    ending = _verdict_lines(decision, report)
-    room = PASS_LINES_MAX - _height(results + ending)
-    further_points = points[1:]  # The verdict's line has the first point.
-    essential = [_point_line("warning", decision, point) for point in further_points if point.is_always_shown]
-    optional_points = [point for point in further_points if not point.is_always_shown]
-    optional = _points_that_fit("warning", decision, optional_points, room)
-    return [*results, *essential, *optional, *ending]
-
-
-def _lines_of_failure(decision: Decision, report: Path) -> list[TerminalLine]:
-    """Return the lines of a gate with a failed or inconclusive answer."""
-    points = summary.points(decision)
-    main_point, *further_points = points
     results = _result_lines(decision)
-    skipped = summary.skipped_after_failure(decision)
-    if skipped:
-        results.append(TerminalLine(skipped))
-    evidence = list(_evidence_lines(main_point))
     ending = _verdict_lines(decision, report)
+    if decision.blocking_sections:
+        label, remark = "also", summary.skipped_after_failure(decision)
+        ending = [*_evidence_lines(points[0]), *ending, *_next_steps(points)]
+    else:
+        tolerated = "; ".join(summary.tolerated(decision))
+        label, remark = "warning", shorten(tolerated, COLUMNS, placeholder=" ... (see the report)")
+    if remark:
+        results.append(TerminalLine(remark))
+    further = points[1:]  # The verdict's line has the first point.
+    results += [_point_line(label, decision, point) for point in further if point.is_always_shown]
+    optional = [point for point in further if not point.is_always_shown]
+    return [
+        *results,
+        *_points_that_fit(label, decision, optional, LINES_MAX - _height(results + ending)),
+        *ending,
+    ]
+
+
+def _next_steps(points: Sequence[Point]) -> Iterator[TerminalLine]:
+    """Yield the command that replays the first failed run, and how to accept the main point."""
     replays = [
         action.text for point in points for action in _actions(point) if action.label == summary.REPLAY
     ]
     if replays:
-        ending.append(TerminalLine(f"next: {replays[0]}"))
-    ending += _acceptance_lines(main_point, prefix="next: ")
-    room = FAILURE_LINES_MAX - _height(results + evidence + ending)
-    further = _points_that_fit("also", decision, further_points, room)
-    return [*results, *further, *evidence, *ending]
+        yield TerminalLine(f"next: {replays[0]}")
+    yield from _acceptance_lines(points[0], prefix="next: ")
 
 
 def _verdict_lines(decision: Decision, report: Path) -> list[TerminalLine]:
     """Return the verdict with its main reason, the report's path, and the command for a retry if one may help."""
     verdict = single_line(f"{decision.headline}. {summary.reason(decision)}")
-    ending = [TerminalLine(verdict, f"bold {STYLES[decision.word]}"), TerminalLine(f"report: {report}")]
+    ending = [
+        TerminalLine(verdict, f"bold {STYLES.get(decision.word, 'yellow')}"),
+        TerminalLine(f"report: {report}"),
+    ]
     retry = summary.retry_command(decision)
     if retry:
         ending.append(TerminalLine(f"next: {single_line(retry)}"))
@@ -107,7 +95,7 @@ def _result_lines(decision: Decision) -> list[TerminalLine]:
 def _question_line(section: Section, word_width: int) -> TerminalLine:
     evidence = single_line(summary.row_evidence(section))
     text = f"{section.statement:<{LABEL_WIDTH}} {section.word:<{word_width}}  {evidence}"
-    return TerminalLine(text, STYLES.get(section.word))
+    return TerminalLine(text, STYLES.get(section.word, "yellow"))
 
 
 def _system_lines(decision: Decision, sections: Sequence[Section]) -> Iterator[TerminalLine]:
@@ -125,14 +113,6 @@ def _system_lines(decision: Decision, sections: Sequence[Section]) -> Iterator[T
             yield TerminalLine(text)
         else:
             yield TerminalLine(single_line(f"{text} ({', '.join(systems)})"))
-
-
-def _tolerated_lines(decision: Decision) -> list[TerminalLine]:
-    """Return one line on what the runs tolerated, or no line if a reviewer need not know of anything."""
-    tolerated = "; ".join(summary.tolerated(decision))
-    if not tolerated:
-        return []
-    return [TerminalLine(shorten(tolerated, COLUMNS, placeholder=" ... (see the report)"))]
 
 
 def _evidence_lines(point: Point) -> Iterator[TerminalLine]:

@@ -210,13 +210,19 @@ def answer_to(project, question):
 
 @pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_changed_requirement_is_a_warning_that_strict_allows(project, monkeypatch):
+@pytest.mark.nightly_except("alone")
+@pytest.mark.parametrize(
+    ("source", "code"), [(projects.CORRECT, 2), (REWRITTEN, 0)], ids=["alone", "with-code"]
+)
+def test_a_changed_requirement_is_not_tested(project, monkeypatch, source, code):
     end_hunts_after(monkeypatch, 15)
     project.commit(projects.CORRECT, **{"requirements.txt": "msgspec>=0.18\n"})
-    project.edit(REWRITTEN)
+    project.edit(source)
     (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
-    assert project.gate("--minutes=30", "--strict").code == 0
-    assert mentions(project.result("summary.md"), "requirements.txt", "never false", "not be compared")
+    assert project.gate("--minutes=30", "--strict").code == code
+    assert mentions(
+        project.result("summary.md"), "requirements.txt", "Not tested" if code else "not be compared"
+    )
     assert mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
 
 
@@ -238,6 +244,7 @@ def test_the_base_reports_its_cases_in_a_gate(project):
     assert not mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
 def test_a_gate_passes_on_the_warnings_of_its_hunt(project, monkeypatch):

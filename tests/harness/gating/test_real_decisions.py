@@ -42,6 +42,7 @@ class Scripted:
     """Stands in for ``Runs``. ``script`` gets "base", "change" or the upgrade's variant, and returns fields."""
 
     until = math.inf
+    directory = Path()
 
     def __init__(self, script, most=math.inf):
         self.script, self.most, self.ended = script, most, []

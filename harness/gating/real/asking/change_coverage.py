@@ -43,7 +43,7 @@ def answer(
     if subject.evidence:
         tested.limitations += _unread_files(subject, subject.evidence)
         tested.limitations += subject.evidence.limitations()
-        if not subject.evidence.is_change_used():
+        if tested.skipped and not subject.evidence.is_change_used():
             tested.limitations.append(unexecuted_statements.NO_LINE_RAN)
     return tested
 

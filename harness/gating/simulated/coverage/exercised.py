@@ -72,12 +72,12 @@ class ExerciseEvidence:
         counts = [compared.differing for compared in self._comparisons if compared.differing is not None]
         if any(counts):
             answer.summary += f" At least {count(sum(counts), 'run')} differed from {self._ref}."
-        elif statements and never_ran == statements:
+        elif (statements and never_ran == statements) or all(edit.is_requirement for edit in edits):
             answer.limitations.append(unexecuted_statements.NO_LINE_RAN)
         elif counts:
             answer.summary += f" No run differed from {self._ref}."
         else:
-            answer.summary += f" They could not be compared with {self._ref}."
+            answer.summary += f" The runs could not be compared with {self._ref}."
 
     def _untested_case_warnings(self, never_ran: Collection[Statement]) -> list[Finding]:
         """Return a warning for each line with an untested case."""

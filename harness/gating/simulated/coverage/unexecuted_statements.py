@@ -12,7 +12,9 @@ from harness.sim.probes import Statement
 from splitbrain_io.english import count
 
 NO_LINE_RAN = Limitation(
-    Kind.NOT_EXERCISED, "no changed line ran", "review the change by hand, or let a workload reach it"
+    Kind.NOT_EXERCISED,
+    "no changed line ran",
+    "review the change by hand, or let a workload reach it",
 )
 
 
@@ -42,7 +44,7 @@ def answer(
             findings.append(never_ran(places, edit.function, run, required=required))
     wanted = statements(changed)
     if not wanted:
-        return Answer(summary="The change has only statements outside functions, which run on import.")
+        return Answer(summary="The change edits no statement in a function.")
     reached = sum(statement in executed for statement in wanted)
     summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
     return Answer(summary=summary, findings=findings)
