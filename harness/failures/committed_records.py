@@ -92,8 +92,11 @@ def write(root: Path, record: Record) -> Path:
     fields["system"] = record.system  # It is already redacted, and must stay equal to that of a run.
     text = yaml.safe_dump(fields, sort_keys=False, default_flow_style=None, allow_unicode=True, width=WIDTH)
     file = file_of(root, record)
-    file.parent.mkdir(exist_ok=True)
-    write_atomic(file, text)
+    try:
+        file.parent.mkdir(exist_ok=True)
+        write_atomic(file, text)
+    except OSError as error:
+        raise UsageError(f"cannot write {file}: {error.strerror}") from error
     return file
 
 

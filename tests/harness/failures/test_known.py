@@ -249,6 +249,12 @@ def test_a_stored_record_cannot_name_another_directory(project):
     assert not Known.load(project).records
 
 
+def test_a_file_that_cannot_be_written_is_an_error(project):
+    Path("splitbrain-known").touch()
+    with pytest.raises(UsageError, match="cannot write"):
+        Known.load(project).commit(accepted())
+
+
 def test_deleting_its_file_reopens_a_failure(project):
     Known.load(project).commit(accepted()).unlink()
     assert Known.load(project).records[accepted().id].state == "open"
