@@ -215,6 +215,7 @@ class RealHunt(ChangeHunt):
             could_not_run = entry.failed or entry.refused
             if could_not_run:
                 yield Limitation(Kind.NO_VERDICT, entry.why)
+        yield from self.runner.failures.lapsed()
         if state.tried:
             for failure in state.tried.unconfirmed:
                 yield Limitation(Kind.UNCONFIRMED, failure)

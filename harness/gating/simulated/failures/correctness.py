@@ -143,7 +143,8 @@ class ChangeHunter(ChangeHunt):
 
     def observed(self, entry: Entry) -> ObservedRun:
         directory = self.directory_of(entry)
-        if entry.verdict == "unknown" and not entry.undecided:  # It ended before its checks.
+        has_ended_unchecked = entry.verdict == "unknown" and not entry.undecided
+        if has_ended_unchecked and not (is_rerun(entry.number) and entry.has_error):
             self._aborted_run = f"{directory}: {entry.why}"
         spec = _spec_of(directory) if entry.failures else self.scheduler.space.base
         unknown = entry.brief if entry.verdict == "unknown" else ""
