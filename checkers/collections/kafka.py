@@ -334,7 +334,7 @@ class Kafka(Running):
         if polled or invoke.f == "poll":
             self._counts["polls"] += 1
             self._counts["messages_polled"] += len(polled)
-            self._precedence.polled(invoke, polled)
+            self._precedence.polled(invoke, polled, also_sent=bool(sending))
         self._check_order(by, found)
 
     def _record_uncommitted_polls(self, invoke: Op, op: Op) -> None:

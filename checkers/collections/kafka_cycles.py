@@ -74,6 +74,8 @@ class Precedence:
 
     def __init__(self, *, ww: bool) -> None:
         self._ww = ww
+        self._may_have_cycles = ww
+        """Otherwise all edges lead forward in time, with sends placed at their start and polls at their end."""
         self._operations: list[TrackedOperation] = []
         self._number: dict[int, int] = {}
         self._messages: list[Polled] = []
@@ -95,14 +97,17 @@ class Precedence:
         self._messages.append(message := Polled(key, name, len(self._messages)))
         return message
 
-    def polled(self, invoke: Op, numbers: list[int]) -> None:
+    def polled(self, invoke: Op, numbers: list[int], *, also_sent: bool) -> None:
         """Add the messages that a completed operation has polled."""
+        self._may_have_cycles |= also_sent
         self._pollers.append(self._number[invoke.index])
         self._poll_sizes.append(len(numbers))
         self._polled += numbers
 
     def cycles(self, logs: Mapping[str, Log]) -> tuple[list[Cycle], dict[str, int]]:
         """Return the shortest cycles of each kind, and how many of each kind were found."""
+        if not self._may_have_cycles:
+            return [], {}
         spans = self._spans()
         edges = Edges(*np.hstack((self._polls_of_sends(logs, spans), self._consecutive_sends(logs))))
         if not len(edges.src):

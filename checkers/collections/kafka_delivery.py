@@ -7,7 +7,7 @@ A poll says nothing about logs that were not assigned to its consumer.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from checkers.collections.kafka_log import POLL, Batch, Log, Send, Witness
@@ -86,20 +86,20 @@ class Delivery:
         return max(self._lacking(log), key=lambda found: (found.by_all, len(found.sends)), default=None)
 
     def _lacking(self, log: Log) -> Iterator[Undelivered]:
+        unpolled = [send for name, send in log.sends.items() if name not in log.polls]
         for process, poll in self._at_end.items():
             keys = _polled_keys(poll.invoke)
             covered = keys or self._assigned.get(process)
             if covered is not None and log.key not in covered:
                 continue
-            due = {
-                name: send
-                for name, send in log.sends.items()
-                if send.type == "ok" and send.done is not None and send.done.index < poll.invoke.index
-            }
-            if unseen := [send for name, send in due.items() if name not in log.polls]:
+            if unseen := _due(unpolled, poll):
                 yield Undelivered(unseen, poll, by_all=True)
             elif keys is not None and (position := self._position(process, log.key)) is not None:
-                ahead = [send for send in due.values() if (log.offset(send.value) or 0) > position]
+                ahead = [
+                    send
+                    for send in _due(log.sends.values(), poll)
+                    if (log.offset(send.value) or 0) > position
+                ]
                 if ahead:
                     yield Undelivered(ahead, poll, by_all=False)
 
@@ -108,6 +108,15 @@ class Delivery:
         if self._has_assignments or self._phase is None:
             return None
         return self._positions.get(process, {}).get(key, -1 if process in self._from_start else None)
+
+
+def _due(sends: Iterable[Send], poll: Witness) -> list[Send]:
+    """Return the sends that were acknowledged before a poll began."""
+    return [
+        send
+        for send in sends
+        if send.type == "ok" and send.done is not None and send.done.index < poll.invoke.index
+    ]
 
 
 def _polled_keys(invoke: Op) -> set[str] | None:
