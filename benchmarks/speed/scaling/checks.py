@@ -11,6 +11,7 @@ from benchmarks.speed.scaling.row import INVALID, REJECTED, VALID, Row
 SIZES = (400, 5_000)
 CASES: dict[Violations, str] = {"none": "valid", "late": "late violation", "many": "many violations"}
 CLOCKS = "each operation has a vector clock, which every timeout widens by a process"
+BISECTION = "the earliest violation is found by bisection, which checks more prefixes of a longer history"
 
 REGISTERS = Load(services.registers)
 ONE_REGISTER = Load(partial(services.registers, keys=1))
@@ -48,12 +49,15 @@ def history_row(
     )
 
 
-def checked(name: str, flags: str, load: Load, invalid: Violations, reason: str = "") -> list[Row]:
-    """Return the rows of a checker: a valid history and an invalid one."""
+def checked(
+    name: str, flags: str, load: Load, invalid: Violations, reasons: tuple[str, str] = ("", "")
+) -> list[Row]:
+    """Return the rows of a checker: a valid history and an invalid one, each with its reason."""
     command = f"splitbrain check history.jsonl {flags}"
+    cases: tuple[Violations, Violations] = "none", invalid
     return [
         history_row(f"check {name}, {CASES[case]}", command, load, case, reason=reason)
-        for case in ("none", invalid)
+        for case, reason in zip(cases, reasons, strict=True)
     ]
 
 
@@ -114,14 +118,14 @@ CHECKERS = [
     *checked("register of 5 values", "--model cas-register", JEPSEN_REGISTERS, "many"),
     *checked("kv with deletes", "--model kv", Load(services.deletable), "late"),
     *checked("fifo-queue", "--model fifo-queue", container("fifo"), "late"),
-    *checked("stack", "--model stack", container("lifo"), "late"),
+    *checked("stack", "--model stack", container("lifo"), "late", ("", BISECTION)),
     *checked("priority-queue", "--model priority-queue", container("priority"), "late"),
     *checked("counter model", "--model counter", Load(partial(services.counter, highest=1)), "late"),
     *checked("counter model, any amounts", "--model counter", Load(services.counter, timeouts=0), "late"),
     *checked("mutex", "--model mutex", Load(partial(services.locks, fenced=False), timeouts=0), "many"),
     *checked("append-list", "--model append-list", Load(partial(services.collection, add="append")), "late"),
     *checked("sessions", "--checker sessions", REGISTERS, "many"),
-    *checked("causal", "--checker causal", REGISTERS, "many", CLOCKS),
+    *checked("causal", "--checker causal", REGISTERS, "many", (CLOCKS, CLOCKS)),
     *checked(
         "causal-reverse", "--checker causal-reverse", Load(partial(services.collection, add="write")), "many"
     ),
