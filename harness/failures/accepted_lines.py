@@ -14,6 +14,7 @@ from pathlib import Path
 from harness.diagnosis.identity import Identity, title_of
 from harness.diagnosis.quoted_data import without_data
 from harness.failures.record import Record, failure_id
+from harness.failures.systems import program_of
 from splitbrain_io.log_lines import CONTEXT, WORD
 from splitbrain_io.user_files import read_text
 
@@ -46,7 +47,7 @@ def is_line(record: Record) -> bool:
 
 def covers(line: Record, system: str, failure: Identity) -> bool:
     """Return whether a line names a failure. It says nothing of needs, so it covers no run without faults."""
-    name = Path(system.partition(" (")[0].partition(" with ")[0].partition(":")[0]).stem
+    name = Path(program_of(system).partition(" with ")[0].partition(":")[0]).stem
     return bool(failure.faults) and line.system == name and line.key.removeprefix(PREFIX) in names_of(failure)
 
 

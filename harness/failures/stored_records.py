@@ -18,7 +18,7 @@ from harness.diagnosis.fault_types import types_in
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.failures.record import Record, Reproducer, Seen, failure_id
-from harness.failures.systems import system_of
+from harness.failures.systems import program_of, system_of
 from harness.running.replay import load_spec
 from harness.shrinking import regression
 from harness.storage.json_file import read_json
@@ -70,7 +70,7 @@ def _upgraded(earlier: _Format1, directory: Path) -> Record:
 
 
 def directory_of(store: Store, record: Record) -> Path:
-    name = Path(record.system.partition(" (")[0]).name
+    name = Path(program_of(record.system)).name
     return store.root / KNOWN_DIRECTORY / slug(name) / record.id
 
 

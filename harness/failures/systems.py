@@ -41,6 +41,11 @@ def system_of(spec: RunSpec) -> str:
     return f"{name} ({Redactor([], keeps_places=True).text(shlex.join(stated))})"
 
 
+def program_of(system: str) -> str:
+    """Return what ``system_of`` does, without the arguments and the settings."""
+    return system.partition(" (")[0]
+
+
 def config_of(spec: RunSpec) -> dict[str, Any]:
     config = spec.options.get("config")
     return config if isinstance(config, dict) else {}

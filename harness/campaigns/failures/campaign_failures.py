@@ -59,18 +59,26 @@ class CampaignFailures:
     def system_of(self, spec: RunSpec) -> str:
         return self._hunted or self._system_of_setup(spec)
 
+    def _system_of_run(self, entry: Entry, spec: RunSpec) -> str:
+        """A reproducer belongs to the system of its failure, whose settings the campaign may lack."""
+        retried = (rerun.record for index, rerun in enumerate(self.reruns) if rerun_cell(index) == entry.cell)
+        record = next(retried, None) if is_rerun(entry.number) else None
+        return self.system_of(spec) if record is None else record.system
+
     def identify(self, entry: Entry, spec: RunSpec) -> None:
         """Give the failures of a run their ids."""
         if entry.failures and (entry.expect == "valid" or is_rerun(entry.number)):
-            entry.identities = self.known.identified(self.system_of(spec), entry.failures)
+            entry.identities = self.known.identified(self._system_of_run(entry, spec), entry.failures)
 
     def add(self, entry: Entry, spec: RunSpec) -> None:
         """Count an identified run. One that repeats a short run or a reproducer says nothing about their rates."""
         if entry.expect == "valid" or is_rerun(entry.number):
             self._entries.append(entry)
             is_repetition = is_rerun(entry.number) or entry.group == SHORT
-            self.sightings.add(self.system_of(spec), spec, entry.failures, runs=int(not is_repetition))
-            self.sightings.runs[self.system_of(spec)] += not (is_repetition or entry.has_error)
+            self.sightings.add(
+                self._system_of_run(entry, spec), spec, entry.failures, runs=int(not is_repetition)
+            )
+            self.sightings.runs[self._system_of_run(entry, spec)] += not (is_repetition or entry.has_error)
 
     def add_short_run(self, spec: RunSpec, failures: Sequence[Identity]) -> list[Identity]:
         """Count a failed short run of a hunt, and return its failures with their ids."""

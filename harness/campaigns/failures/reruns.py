@@ -18,7 +18,7 @@ from harness.failures.known import Known
 from harness.failures.record import Record
 from harness.failures.repeating import attempt
 from harness.failures.stored_records import KNOWN_DIRECTORY
-from harness.failures.systems import config_of
+from harness.failures.systems import config_of, program_of
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.shrinking.real_candidates import KEY_OPTIONS
@@ -51,13 +51,29 @@ class Rerun(NamedTuple):
 def reruns_for(known: Known, setups: Iterable[tuple[str, RunSpec]]) -> list[Rerun]:
     """Return what a campaign retries, the fixed failures first. ``setups`` are its runs, each after its system."""
     found: dict[str, Rerun] = {}
+    orphans: dict[str, Rerun] = {}
     for system, spec in setups:
         records = [record for record in known.records.values() if record.system == system]
         fitting = [rerun for record in records if (rerun := rerun_beside(spec, record))]
         fixed = [rerun for rerun in fitting if rerun.record.state == "fixed"]
         still_open = sorted((rerun for rerun in fitting if rerun.record.state == "open"), key=_urgency)
         found = {rerun.record.id: rerun for rerun in (*fixed, *still_open[-OPEN_MAX:])} | found
+        orphans = {
+            rerun.record.id: rerun for rerun in _fixed_under_other_settings(known, system, spec)
+        } | orphans
+    found = orphans | found
     return sorted(found.values(), key=lambda rerun: (rerun.record.state != "fixed", rerun.record.id))
+
+
+def _fixed_under_other_settings(known: Known, system: str, spec: RunSpec) -> Iterator[Rerun]:
+    """Yield the fixed failures of the same program with their own arguments and settings, so that none lapses."""
+    for record in known.records.values():
+        is_of_program = record.system != system and program_of(record.system) == program_of(system)
+        if is_of_program and record.state == "fixed" and record.reproducer:
+            own = record.reproducer.spec
+            as_recorded = replace(spec, args=own.args, options=spec.options | {"config": config_of(own)})
+            if rerun := rerun_beside(as_recorded, record):
+                yield rerun
 
 
 def _urgency(rerun: Rerun) -> tuple[bool, str]:

@@ -154,6 +154,20 @@ def test_campaigns_that_overlap_keep_each_others_counts(call: Call, monkeypatch:
     assert (record.failed_runs, record.runs) == (2, 7)
 
 
+@pytest.mark.parametrize(("state", "arguments"), [("fixed", [["--old"]]), ("open", [])])
+def test_a_fixed_failure_is_retried_after_its_system_got_other_arguments(state, arguments) -> None:
+    reproducer = Reproducer(sign=SIGN, spec=RunSpec(bin="node", args=["--old"]))
+    record = Record(id=NAME, title="", state=state, system="node (--old)", key=SIGN, reproducer=reproducer)
+    failures = CampaignFailures(Known([record]), [RunSpec(bin="node", args=["--new"])], is_hunt=True)
+    assert [rerun.spec.args for rerun in failures.reruns] == arguments
+    for planned in reruns.plan_reruns(failures.reruns)[:1]:
+        failed = entry(planned.number, cell=planned.cell, verdict="invalid", sign=SIGN)
+        failures.identify(failed, planned.spec)
+        failures.add(failed, planned.spec)
+        assert [(one.id, one.state) for one in failures.recurrences(lambda _: True)] == [(NAME, "returned")]
+    assert not CampaignFailures(Known([record]), [RunSpec(bin="other")]).reruns
+
+
 def test_another_system_is_left_alone(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     judged(monkeypatch, lambda spec: "invalid" if spec.system == "raft" else "valid")
     run(call)
