@@ -81,7 +81,6 @@ class Result(NamedTuple):
     amber_rows: int = 0
     warnings: int = 0
     warns_at_harm: bool = False
-    warns_of_sync: bool = False
 
 
 def read(path: Path) -> PullRequest:
@@ -232,7 +231,6 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
             result = result._replace(amber_rows=len(amber), outcome=decision.get("result", "passed"))
             remarks += f"; amber: {', '.join(amber) or 'none'}"
         if syncs := vanished_syncs(sections):
-            result = result._replace(warns_of_sync=True)
             remarks += f"; vanished syncs: {', '.join(syncs)}"
     print(
         f"{request.path.stem:<40} {request.kind:<16} seed {seed:<8} {result.outcome:<13}"
@@ -253,8 +251,8 @@ def findings(sections: list[Any], level: str) -> list[Any]:
 
 
 def vanished_syncs(sections: list[Any]) -> list[str]:
-    """Return the files and directories whose syncs the gate warns of."""
-    keys = (one["key"] for one in findings(sections, "warning"))
+    """Return the files and directories whose syncs have vanished."""
+    keys = (one["key"] for one in findings(sections, "failure"))
     return [key.removeprefix(OF_A_SYNC) for key in keys if key.startswith(OF_A_SYNC)]
 
 
@@ -393,8 +391,6 @@ def print_totals(kind: str, results: list[Result]) -> None:
     print(
         f"  {green} passed without an amber row; amber rows in all: {sum(one.amber_rows for one in results)}"
     )
-    warned_of_sync = sum(one.warns_of_sync and one.outcome != "stopped" for one in results)
-    print(f"  {outcomes.count('stopped')} stopped, and {warned_of_sync} others with a warning about a sync")
 
 
 def main() -> int:

@@ -1,4 +1,4 @@
-"""How often does the gate's comparison of syncs suspect a change, and how often does it warn?
+"""How often does the gate's comparison of syncs suspect a change, and how often does it stop one?
 
     python -m benchmarks.detection.syncs NAME... [--times 5]
 

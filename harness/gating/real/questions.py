@@ -73,7 +73,7 @@ class RealQuestions:
         """With ``--dask``, these are the workers' copies of both versions."""
         self._preparation_limitations: list[Limitation] = []
         self._setup_findings: list[Finding] = []
-        self._sync_findings: list[Finding] = []
+        self._syncs = Answer(summary="")
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Make all runs, and return the answers. Raises UsageError if the base cannot be run."""
@@ -229,14 +229,17 @@ class RealQuestions:
                     skipped.after_failure() if upgrade_failed else self._compare_costs(bench, tolerances)
                 )
                 hunt.may_saturate = True
-                is_rejected = upgrade_failed or self._stops_change(costs_answer)
-                if not is_rejected:
-                    self._compare_syncs(bench)
+                if upgrade_failed:
+                    say("Found a failed upgrade.")
+                elif self._stops_change(costs_answer):
+                    say("Found a slowdown.")
+                elif self._stops_change(self._compare_syncs(bench)):
+                    say("Found that a sync has vanished.")
                 else:
-                    say("Found a failed upgrade." if upgrade_failed else "Found a slowdown.")
-                    hunt.first_turn.wait()
-                    bench.is_rejected = True
-                    bench.stop_if_failed()
+                    return costs_answer
+                hunt.first_turn.wait()
+                bench.is_rejected = True
+                bench.stop_if_failed()
             return costs_answer
 
         with ThreadPoolExecutor(1, "splitbrain-questions") as thread, runs.stopping_on_error():
@@ -269,14 +272,15 @@ class RealQuestions:
         hunt_keeps_half = bench.runs.admission.at_once(self.subject.spec) >= 2 * PAIR
         return max(usual_s, min(self._budget.left_s, 2 * usual_s)) if hunt_keeps_half else usual_s
 
-    def _compare_syncs(self, bench: Bench) -> None:
+    def _compare_syncs(self, bench: Bench) -> Answer:
         subject = self.subject
-        if not subject.base or subject.is_runtime:
-            return
-        if bench.base_failure or bench.has_failed:
-            return
-        self.note(f"{subject.spec.name}: comparing the syncs of both versions")
-        self._sync_findings = SyncComparison(bench, self.seed).findings()
+        if subject.base and not (subject.is_runtime or bench.base_failure or bench.has_failed):
+            self.note(f"{subject.spec.name}: comparing the syncs of both versions")
+            comparison = SyncComparison(bench, self.seed)
+            self._syncs = Answer(
+                summary="", findings=comparison.findings(), limitations=comparison.limitations
+            )
+        return self._syncs
 
     def _stops_change(self, answer: Answer) -> bool:
         """Mark the findings that a checked-in line accepts, and return whether a failure remains."""
@@ -289,7 +293,8 @@ class RealQuestions:
         answer = hunt.answer()
         answer.limitations += self._preparation_limitations
         answer.findings += self._setup_findings
-        answer.findings += self._sync_findings
+        answer.findings += self._syncs.findings
+        answer.limitations += self._syncs.limitations
         return answer
 
     def _answer_whether_tested(self, bench: Bench, hunt: RealHunt, *, required: bool) -> Answer:

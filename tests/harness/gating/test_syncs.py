@@ -10,7 +10,7 @@ import pytest
 
 from harness.diagnosis.identity import Identity
 from harness.executing.entries.journal_entry import FaultEffects
-from harness.gating.answers import Answer, Finding
+from harness.gating.answers import Answer
 from harness.gating.output import summary, terminal
 from harness.gating.real.asking import removed_syncs
 from harness.gating.real.asking.sync_counts import Operation, SyncStep, counted, missing_syncs, operations_of
@@ -163,6 +163,19 @@ def compare(tmp_path, monkeypatch):
     return compared
 
 
+@pytest.mark.usefixtures("compare")
+@pytest.mark.parametrize(("until", "verdict"), [(0, "unknown"), (float("inf"), "valid")])
+def test_a_comparison_for_which_time_ran_out_gives_no_pass(tmp_path, until, verdict):
+    spec = RunSpec(bin="/bin/true", env="process")
+    bench = Mock(
+        subject=Subject(spec, "/"), prepared=Mock(space=SearchSpace(spec, ["g-set"], {})), has_failed=False
+    )
+    bench.runs = Mock(until=until, execute=lambda specs: [RealRun(one, tmp_path) for one in specs.values()])
+    comparison = removed_syncs.SyncComparison(bench, 1)
+    answer = Answer(summary="", findings=comparison.findings(), limitations=comparison.limitations)
+    assert answer.verdict == verdict
+
+
 def test_the_same_syncs_take_one_pair_of_runs(compare):
     finding, runs, _ = compare([REPLACE], [REPLACE])
     assert (finding.level, len(runs)) == ("note", 2)
@@ -177,7 +190,7 @@ def test_the_same_syncs_take_one_pair_of_runs(compare):
     ],
     ids=["the-change-syncs", "the-base-does-not", "not-reached-again"],
 )
-def test_a_difference_that_does_not_recur_is_no_warning(compare, base, change):
+def test_a_difference_that_does_not_recur_is_no_failure(compare, base, change):
     finding, _, aimed = compare(base, change)
     assert (finding.level, aimed) == ("note", [])
 
@@ -195,18 +208,18 @@ def test_a_step_that_too_few_runs_reach_is_named_and_not_cleared(compare):
 )
 def test_power_losses_are_called_harmless_only_if_their_runs_passed(compare, outcome, is_harmless):
     finding, _, _ = compare([REPLACE], [WITHOUT_FILE], **outcome)
-    assert finding.warns
+    assert finding.stops
     assert ("showed no" in finding.text) == is_harmless
 
 
 def test_a_run_that_misses_the_step_does_not_clear_it(compare):
     finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY, "", WITHOUT_DIRECTORY])
-    assert finding.warns
+    assert finding.stops
 
 
-def test_the_warning_about_a_directory_says_that_no_run_can_show_the_loss(compare):
+def test_the_finding_about_a_directory_says_that_no_run_can_show_the_loss(compare):
     finding, _, aimed = compare([REPLACE], [WITHOUT_DIRECTORY])
-    assert finding.warns
+    assert finding.stops
     assert mentions(finding.text, "directory `.`", "rename a.new", "ext4")
     assert "after rename a.new" in {fault.parameters.get("point") for fault in aimed[0].spec.faults}
 
@@ -224,7 +237,7 @@ def test_power_is_cut_just_after_a_write_that_lacks_its_sync(compare):
     assert all(run.spec.upgrade_from is None for run in aimed)
 
 
-@pytest.mark.parametrize(("key", "word"), [("sync:.", "accepted"), ("sync:a.new", "warning")])
+@pytest.mark.parametrize(("key", "word"), [("sync:.", "accepted"), ("sync:a.new", "failed")])
 def test_an_accepted_line_silences_only_its_own_sync(compare, key, word):
     finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY])
     section = Section("kv", CORRECT, Answer(summary="", findings=[finding]))
@@ -234,13 +247,13 @@ def test_an_accepted_line_silences_only_its_own_sync(compare, key, word):
     assert section.word == word
 
 
-def test_the_summary_of_a_pass_has_the_warning_and_its_remedy_after_another_warning(compare):
+def test_the_summary_names_the_sync_and_the_line_that_accepts_it(compare):
     finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY])
-    answer = Answer(summary="", findings=[Finding(text=200 * "Something else. ", level="warning"), finding])
-    sections = [Section("kv", CORRECT, answer)]
+    sections = [Section("kv", CORRECT, Answer(summary="", findings=[finding]))]
     decision = Decision(ref="main", base="a", head="b", is_dirty=False, command="", sections=sections)
-    assert mentions(summary.points(decision)[-1].text, "vanished", "kv sync:. because", acceptance.FILE)
-    assert any("vanished" in line.text for line in terminal.lines(decision, Path()))
+    assert decision.verdict == "invalid"
+    shown = " ".join(line.text for line in terminal.lines(decision, Path()))
+    assert mentions(shown, "vanished", "kv sync:. because", acceptance.FILE)
 
 
 @pytest.mark.parametrize(
@@ -264,7 +277,7 @@ def test_a_compared_run_fits_the_cluster_and_the_users_limit(fields, stated, fau
 @pytest.mark.parametrize(
     ("edit", "code", "words"),
     [
-        (("os.fsync(directory)  # after the rename", "pass"), 0, ("vanished", "rename set.new", "ext4")),
+        (("os.fsync(directory)  # after the rename", "pass"), 1, ("vanished", "rename set.new", "ext4")),
         (("os.fsync(file.fileno())", "pass"), 1, ("New failure",)),
         (('"set.new"', '"next"'), 0, ()),
     ],

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -24,6 +25,7 @@ from harness.gating.real.shared_state import Bench
 from harness.gating.versions.acceptance import OF_A_SYNC
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS, recovery_ms
 from harness.hunting.search_space.space import SearchSpace, runnable
+from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.live.faults.file_log import START
 from harness.live.third_party import points
 from harness.planning.guest import natively
@@ -56,9 +58,11 @@ class SyncComparison:
 
     bench: Bench
     seed: int
+    limitations: list[Limitation] = field(default_factory=list)
+    """After ``findings``, this says whether the time ran out, so that a missing sync could have gone unnoticed."""
 
     def findings(self) -> list[Finding]:
-        """Return a warning for each file that lacks a sync, or else one note. The bench attributes failed runs."""
+        """Return a failure for each file that lacks a sync, or else one note. The bench attributes failed runs."""
         space = self.bench.prepared.space
         if not TRACE_WRITES.scope.includes(natively(space.base), space.system):
             return [_not_compared("that needs a third-party program in the `process` environment")]
@@ -69,6 +73,9 @@ class SyncComparison:
         for number in range(PAIRS_MAX):
             base, change = self._run_pair(self.seed + number)
             if not (base.entry and change.entry) or self.bench.has_failed:
+                if time.monotonic() >= self.bench.runs.until and not self.bench.has_failed:
+                    lack = "time ran out before the syncs of both versions were compared"
+                    self.limitations.append(Limitation(Kind.TOO_FEW_RUNS, lack, MORE_TIME))
                 return [_not_compared(base.why or change.why or "the change has already failed")]
             pairs.append((_sync_counts_of(base), _sync_counts_of(change)))
             suspects = _provable_suspects(pairs)
@@ -77,7 +84,7 @@ class SyncComparison:
                 break
         if not suspects:
             return [_note_without_proof(pairs)]
-        return [self._test_and_warn(step, suspects[step]) for step in _worst_step_of_each_target(suspects)]
+        return [self._tested(step, suspects[step]) for step in _worst_step_of_each_target(suspects)]
 
     def _run_pair(self, seed: int) -> list[RealRun]:
         bench = self.bench
@@ -90,8 +97,11 @@ class SyncComparison:
             bench.compare(base, change)
         return [base, change]
 
-    def _test_and_warn(self, step: SyncStep, pairs: Sequence[Pair]) -> Finding:
-        """Cut the power just after a step that lacks its sync, and return a warning that includes the outcome."""
+    def _tested(self, step: SyncStep, pairs: Sequence[Pair]) -> Finding:
+        """Cut the power just after a step that lacks its sync, and return the finding with that outcome.
+
+        It fails the change whatever the outcome, because a few power losses cannot show that a sync is needless.
+        """
         runs = self._cut_power(_crash_points_after(step, pairs))
         power_losses = sum(_effective_power_losses(run) for run in runs)
         is_directory = any(step.target in base.directories for base, _ in pairs)
@@ -108,7 +118,6 @@ class SyncComparison:
         target_as_one_word = "_".join(step.target.split())
         return Finding(
             text=f"A sync has vanished: the base syncs {what} after {when}, and the change omits that. {outcome}",
-            level="warning",
             key=OF_A_SYNC + target_as_one_word,
             details=[
                 _describe_counts("base", step, [base for base, _ in pairs]),
