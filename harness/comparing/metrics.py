@@ -77,6 +77,7 @@ METRICS = {
         Metric("idle_bytes", "bytes per idle second", "number", 100),
         Metric("idle_syncs", "syncs per idle second", "number", 1),
         Metric("failover", "time to fail over", "s", 0.05, WIDE_TOLERANCE),
+        Metric("leader_changes", "leader changes", "number", 1, WIDEST_TOLERANCE),
         Metric("detection", "time to detect a crash", "s", 0.05, WIDE_TOLERANCE),
         Metric("quorum_recovery", "time to recover from a lost quorum", "s", 0.05, WIDE_TOLERANCE),
         Metric("convergence", "time to converge", "s", 0.05, WIDE_TOLERANCE),
@@ -91,7 +92,9 @@ METRICS = {
     )
 }
 OF_CAMPAIGNS = tuple(
-    name for name in METRICS if name not in ("stalls", "detection", "repair_bytes", *RESOURCES)
+    name
+    for name in METRICS
+    if name not in ("stalls", "leader_changes", "detection", "repair_bytes", *RESOURCES)
 )
 OF_THE_GATE = tuple(name for name in METRICS if name not in ("invalid", "unknown", "recovery", "gap"))
 OF_SIMULATIONS = tuple(name for name in OF_THE_GATE if name not in ("packets", "cpu"))

@@ -37,7 +37,9 @@ def setups_of(system, base):
 def ask(tmp_path, monkeypatch):
     """Return a function that compares a protocol with an edited copy, in all scenarios or in one."""
 
-    def run(old="", new="", only="", *, file="delta_set.py", seconds=600.0, seed=1, **tolerances) -> Answer:
+    def run(
+        old="", new="", only="", *, file="delta_set.py", seconds=600.0, seed=1, config=(), **tolerances
+    ) -> Answer:
         source = (PROTOCOLS / file).read_text()
         assert old in source
         for name, text in (("base", source), ("change", source.replace(old, new))):
@@ -48,7 +50,8 @@ def ask(tmp_path, monkeypatch):
                 performance, "setups", lambda *a: [s for s in setups(*a) if s.scenario == only][:1]
             )
             monkeypatch.setattr(performance, "long_setups", lambda *_: [])
-        spec, until = RunSpec(system=str(tmp_path / "change" / file)), time.monotonic() + seconds
+        spec = RunSpec(system=str(tmp_path / "change" / file), options={"config": dict(config)})
+        until = time.monotonic() + seconds
         inquiry = Inquiry(spec, str(tmp_path / "base"), seed, 1, tmp_path / "runs", until, lambda _: None)
         return performance.answer(inquiry, tolerances)
 
@@ -77,6 +80,25 @@ def test_a_new_field_passes(ask) -> None:
     found = ask(ACK, f"{ACK}    priority: int = 0\n", "steady load")
     assert found.verdict == "valid"
     assert mentions(found.summary, "not measured", "failover")
+
+
+@pytest.mark.nightly_except("False")
+@pytest.mark.parametrize("is_on", [False, True])
+def test_costs_are_measured_with_a_setting_that_the_base_lacks(ask, is_on) -> None:
+    old = "class Config(Struct, frozen=True, forbid_unknown_fields=True):\n"
+    new = f"{old}    eager: bool = False\n\n    def __post_init__(self):\n"
+    new += (
+        "        __import__('msgspec').structs.force_setattr(self, 'round_ms', 10 if self.eager else 50)\n\n"
+    )
+    found = ask(old, new, "steady load", config={"eager": is_on})
+    assert found.verdict == ("invalid" if is_on else "valid")
+
+
+@pytest.mark.parametrize(("bug", "is_disturbed"), [(None, False), ("no-pre-vote", True)])
+def test_a_node_that_reaches_only_the_leader_may_unseat_it(bug, is_disturbed) -> None:
+    [setup] = (one for one in setups_of("raft", str(ROOT)) if one.scenario == "partial partition")
+    found = measure(replace(setup.spec, seed=1, bug=bug), setup.scenario)
+    assert (found.values["leader_changes", "during a partial partition"] > 0) == is_disturbed
 
 
 def test_no_time_is_no_pass(ask) -> None:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from harness.gating.simulated.cause.hunks import Hunk, SplitChange
 from harness.gating.simulated.cause.mixtures import Interference, MixtureRun, Mixtures, OutOfTimeError
 from harness.gating.simulated.cause.related_hunks import Group, groups, suppliers, with_new_logic
+from harness.gating.simulated.failures.repetitions import in_version
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -94,7 +95,7 @@ class Suspects:
         """If some hunks cannot be reverted at all, return any group whose reversal alone gives the base's run."""
         if self._works(self.without(NONE.union(*suspects))):
             return []
-        passing = self._mixtures.run(replace(self._spec, version=base), NONE)
+        passing = self._mixtures.run(in_version(self._spec, base), NONE)
         found = (group for group in suspects if self._repeats(group, passing))
         return list(islice(found, 1)) if self.is_cured(passing) else []
 

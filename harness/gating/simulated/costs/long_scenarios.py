@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from harness.comparing.metrics import METRICS, TOLERANCE
 from harness.gating.simulated.costs.leaks import Sizes, has_levelled_off, leaks
+from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.loaded_cluster import CLIENTS, StallError
 from harness.gating.simulated.measuring.memory import LIMITED, Holder, held
 from harness.gating.simulated.measuring.old_log import log_of
@@ -18,6 +19,7 @@ from harness.gating.simulated.measuring.scenarios import GAP_NS, MeasuredCluster
 from harness.gating.simulated.measuring.setups import CostSetup, with_workload
 from harness.gating.simulated.measuring.work_counter import Work, WorkCounter
 from harness.planning.plan import is_valid, looked_up
+from harness.planning.run_options import CONFIG
 from harness.planning.spec import SECOND, RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.sim.event_loop import World
@@ -94,15 +96,16 @@ def long_setups(short: Sequence[CostSetup], base: str, old: SystemUnderTest) -> 
 
 def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpec:
     """Add the base's shortest timeouts and smallest limits, so that whatever expires does so within the run."""
-    stated = spec.options.get("config", {})
+    stated = CONFIG.of(in_version(spec, base))
     tuned = old.tuned(_Least(), TRIP_MS, SYNC_MS) | stated
     least = tuned | old.small(_Least(), tuned) | stated
 
     def configured(config: dict[str, Any]) -> RunSpec:
-        return replace(spec, options={**spec.options, "config": config})
+        return replace(spec, options={**spec.options, "config": config | CONFIG.of(spec)})
 
     def fits(config: dict[str, Any]) -> bool:
-        return is_valid(configured(config)) and is_valid(replace(configured(config), version=base))
+        on_base = replace(spec, version=base, options={**spec.options, "config": config})
+        return is_valid(configured(config)) and is_valid(on_base)
 
     config = least if fits(least) else dict(stated)
     for name, value in least.items():  # the change may have removed a setting
@@ -262,7 +265,7 @@ class LongRun(MeasuredCluster):
 
 def measure_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
     """Run a scenario on the base and on the working tree. Raises UsageError if one cannot be loaded."""
-    old = _measure(replace(spec, version=base), scenario, None)
+    old = _measure(in_version(spec, base), scenario, None)
     return old, _measure(spec, scenario, old)
 
 

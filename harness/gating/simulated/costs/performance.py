@@ -47,6 +47,7 @@ from harness.gating.simulated.costs.resource_decision import LongTrial
 from harness.gating.simulated.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import stress_setups
+from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.responses import Response
 from harness.gating.simulated.measuring.scenarios import (
     NO_CATCH_UP,
@@ -59,7 +60,9 @@ from harness.gating.simulated.measuring.setups import setups
 from harness.gating.versions.acceptance import Acceptance
 from harness.gating.versions.edits import Edit
 from harness.limitations import Kind, Limitation
+from harness.planning.random_settings import drawn_settings
 from harness.planning.random_streams import Streams
+from harness.planning.run_options import CONFIG
 from harness.planning.spec import RunSpec
 from harness.storage.store import slug
 from nodes.description import System
@@ -227,9 +230,17 @@ def answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),
         findings=[*slowdowns(ranking, slug(new.name), accepting), *warnings],
         brief=paired_runs.describe(ranking),
-        limitations=[undone] if undone else [],
+        limitations=[*([undone] if undone else []), *_untried_settings(inquiry)],
         table=_table(ranking),
     )
+
+
+def _untried_settings(inquiry: Inquiry) -> Iterator[Limitation]:
+    """Warn if the change adds settings that its hunts vary, and that kept their defaults in these runs."""
+    old, new = inquiry.systems
+    if names := sorted(drawn_settings(new).difference(drawn_settings(old), CONFIG.of(inquiry.spec))):
+        lack = f"costs were measured only with the default of {listing(names)}, which the change adds"
+        yield Limitation(Kind.UNTRIED, lack, "set it with `--option config=` to measure its costs")
 
 
 def _table(ranking: Ranking) -> list[list[str]]:
@@ -275,7 +286,7 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
 
 
 def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
-    old = measure(replace(spec, version=base), scenario)
+    old = measure(in_version(spec, base), scenario)
     new = measure(spec, scenario)
     return old, new
 

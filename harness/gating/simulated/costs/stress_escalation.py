@@ -14,6 +14,7 @@ from harness.gating.simulated.class_source_lookup import has_limit
 from harness.gating.simulated.costs.leaks import Sizes, gaining
 from harness.gating.simulated.costs.long_scenarios import LongRun, Pair, Usage
 from harness.gating.simulated.costs.resource_metrics import backlog_growth, leak
+from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.memory import OBJECT_BYTES, Holder
 from harness.gating.simulated.measuring.stress_faults import (
     BACKLOGS,
@@ -92,7 +93,7 @@ def measure_stress(spec: RunSpec, scenario: str, base: str, ignored: set[int] | 
 
     With None they are compared in any case. Raises UsageError if one cannot be loaded.
     """
-    old, new = (partial(_measure, one, scenario) for one in (replace(spec, version=base), spec))
+    old, new = (partial(_measure, one, scenario) for one in (in_version(spec, base), spec))
     sizes = MEMBERS if scenario == MANY_MEMBERS else REQUESTS
     probes.recent.clear()
     first = new(sizes[1], is_counted=False) if scenario in BACKLOGS else new(ROUNDS[0])

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from harness.gating.answers import Inquiry
 from harness.gating.simulated.costs.long_scenarios import BOUNDED, GROWING, LITTLE_DATA, SYNC_MS, TRIP_MS
 from harness.gating.simulated.costs.stress_escalation import REQUESTS
+from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.setups import CostSetup, served, with_workload
 from harness.gating.simulated.measuring.stress_faults import (
     BACKLOGS,
@@ -24,6 +25,7 @@ from harness.gating.simulated.measuring.stress_faults import (
     Need,
 )
 from harness.planning.random_streams import Stream, Streams
+from harness.planning.run_options import CONFIG
 from harness.planning.system_under_test import SystemUnderTest
 from workloads import registry as workloads
 
@@ -93,15 +95,16 @@ def _fitted(setups: Sequence[CostSetup], system: SystemUnderTest) -> Iterator[Co
 def _varied(setup: CostSetup, inquiry: Inquiry, draws: Stream) -> CostSetup:
     """Return a setup with random settings, and perhaps more nodes. A search for leaks keeps its small limits."""
     old, spec = inquiry.systems[0], setup.spec
-    stated = inquiry.spec.options.get("config", {})
+    stated = CONFIG.of(in_version(inquiry.spec, inquiry.base))
     config = old.tuned(draws, TRIP_MS, SYNC_MS) | stated
     config |= old.small(draws, config) | stated
     if setup.scenario in REPEATED:
-        config |= {name: value for name, value in spec.options["config"].items() if type(value) is int}
+        limits = CONFIG.of(in_version(spec, inquiry.base))
+        config |= {name: value for name, value in limits.items() if type(value) is int}
     varied = replace(
         spec,
         nodes=spec.nodes + (0 if spec.groups else draws.choice((0, 2))),
         recovery_s=old.recovery_s(config) if old.recovery_s else spec.recovery_s,
-        options={**spec.options, "config": config},
+        options={**spec.options, "config": config | CONFIG.of(inquiry.spec)},
     )
     return CostSetup(setup.scenario, varied)

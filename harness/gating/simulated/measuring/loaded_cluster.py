@@ -109,6 +109,9 @@ class LoadedCluster:
         """node -> when it last completed a sync"""
         self.flooded = 0
         """the number of operations in the latest flood"""
+        self.leader_changes = 0
+        """how often a node has become the leader"""
+        self._leader: str | None = None
         self._defect = ""
         self.cluster = SimCluster(
             replace(spec, options={**spec.options, "short": True}),  # nodes then do not measure their state
@@ -155,6 +158,9 @@ class LoadedCluster:
     def _observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         if kind == "synced":
             self.synced_ns[node] = time
+        elif kind == "role" and self.cluster.leader() != self._leader:
+            self._leader = self.cluster.leader()
+            self.leader_changes += self._leader is not None
         elif kind == panics.KIND:
             self._defect = self._defect or one_line(f"{node} crashed ({data.get('why')})")
         elif kind == "storm":
@@ -213,9 +219,11 @@ class LoadedCluster:
             self._clients, count, lambda: gap_ns, clients, self.serving(away), only_writes, lambda: False
         )
 
-    async def offer(self, count: int, gap_ns: int, away: Collection[str] = ()) -> None:
+    async def offer(self, count: int, gap_ns: int, away: Collection[str] = ()) -> list[Done]:
         """Send ``count`` writes that may well fail, and do not retry them."""
-        await self._run(self._probes, count, lambda: gap_ns, CLIENTS, self.serving(away), True, lambda: False)
+        return await self._run(
+            self._probes, count, lambda: gap_ns, CLIENTS, self.serving(away), True, lambda: False
+        )
 
     async def flood(self, count: int, nodes: Sequence[str], within_ns: int, end_ns: int) -> None:
         """Let new clients send ``count`` operations to ``nodes`` in turn. They give up at about ``end_ns``."""

@@ -33,6 +33,8 @@ MISSED = 60
 """the number of writes that a node has to catch up on"""
 BYZANTINE_SHARE = 0.4
 """Byzantine protocols get this share of single operations, because each one takes messages between all nodes."""
+BRIDGED_WRITES, BRIDGED_RECOVERIES = 12, 2
+"""While a node reaches only the leader, the others get this many writes, spread over this many recovery times."""
 SLOW_LINK = LinkRule(delay_us=10_000)
 POSITION = "apply"
 NO_CATCH_UP = "did not catch up"
@@ -85,15 +87,15 @@ class MeasuredCluster(LoadedCluster):
 
     def follower(self, turn: int = 0) -> str:
         """Return a node that may fail and does not lead."""
-        nodes = [node for node in self._expendable() if node != self.cluster.leader()] or self._expendable()
+        nodes = [node for node in self.expendable() if node != self.cluster.leader()] or self.expendable()
         return nodes[-1 - turn % len(nodes)]
 
     def leader(self, turn: int = 0) -> str:
         """Return the leader if there is one that may fail, and else any node that may."""
         leader = self.cluster.leader()
-        return leader if leader is not None and leader in self._expendable() else self.follower(turn)
+        return leader if leader is not None and leader in self.expendable() else self.follower(turn)
 
-    def _expendable(self) -> list[str]:
+    def expendable(self) -> list[str]:
         grouped = [node for group in self.planned.sut.groups if group.may_fail for node in group.nodes]
         return grouped or [
             node for node in self.cluster.members if node in self.cluster.core and node in self.targets
@@ -261,6 +263,27 @@ async def partition(run: MeasuredCluster) -> None:
         await run.measure_repair(node, "after a partition")
 
 
+async def partial_partition(run: MeasuredCluster) -> None:
+    """Each node in turn reaches only the leader, which still reaches all. A protocol may prefer any of them."""
+    cluster, when = run.cluster, "during a partial partition"
+    writes = run.scaled(BRIDGED_WRITES)
+    gap_ns = BRIDGED_RECOVERIES * run.recovery_ns // writes
+    unanswered, leader_changes = [], 0
+    for node in run.expendable():
+        isolation = await cluster.cut(run.links_of(node))
+        await run.first_write("during a partition", [node])  # If the node was the leader, another one is now.
+        bridge = await cluster.cut([link for link in run.links_of(node) if cluster.leader() not in link])
+        await cluster.release(isolation)
+        changes_before = run.leader_changes
+        done = await run.offer(writes, gap_ns, [node])
+        leader_changes += run.leader_changes - changes_before
+        unanswered.append(1 - fmean(one.served for one in done))
+        await cluster.release(bridge)
+        await run.first_write("after a partial partition")
+    run.values["unanswered", when].append(max(unanswered))
+    run.values["leader_changes", when].append(leader_changes)
+
+
 SCENARIOS: dict[str, Callable[[MeasuredCluster], Awaitable[None]]] = {
     "steady load": steady,
     "heavy load": busy,
@@ -269,6 +292,7 @@ SCENARIOS: dict[str, Callable[[MeasuredCluster], Awaitable[None]]] = {
     "crash detection": detection,
     "lost quorum": lost_quorum,
     "partition": partition,
+    "partial partition": partial_partition,
 }
 
 

@@ -8,8 +8,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.gating.simulated.failures.repetitions import in_version
 from harness.planning.plan import is_valid
 from harness.planning.promises import is_claimed
+from harness.planning.run_options import CONFIG
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import with_groups
 from harness.planning.system_under_test import SystemUnderTest
@@ -51,8 +53,8 @@ class CostSetup(NamedTuple):
 
 
 def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest) -> list[CostSetup]:
-    """Return the setups that apply to both versions."""
-    config = spec.options.get("config", {})
+    """Return the setups that apply to both versions. The base runs them without the settings that it lacks."""
+    config = CONFIG.of(in_version(spec, base))
     spec = replace(
         with_groups(spec, sut=new),
         recovery_s=spec.recovery_s or (old.recovery_s(config) if old.recovery_s else None),
@@ -88,6 +90,7 @@ def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest)
             "crash detection": may_fail and old.detection_s and new.detection_s and simple,
             "lost quorum": (is_small or has_quorum) and ordered,
             "partition": may_fail and catches_up and simple,
+            "partial partition": size == sizes[-1] and may_fail and old.has_leader and ordered,
         }
         found += [
             CostSetup(name, replace(one, nodes=size))
@@ -101,7 +104,7 @@ def served(spec: RunSpec, names: Iterable[str], base: str, new: SystemUnderTest)
     """Yield ``spec`` with each of these workloads that both versions serve."""
     for name in names:
         one = with_workload(spec, name)
-        if is_claimed(new, name) and is_valid(one) and is_valid(replace(one, version=base)):
+        if is_claimed(new, name) and is_valid(one) and is_valid(in_version(one, base)):
             yield one
 
 

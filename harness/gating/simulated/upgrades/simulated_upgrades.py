@@ -30,6 +30,7 @@ from harness.gating.simulated.failures.repetitions import (
     SHORT_RUN_ROUNDS,
     SimulatedBackend,
     execute,
+    in_version,
 )
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.recipe import upgrading
@@ -102,7 +103,7 @@ class Simulation:
 def upgrade_space(inquiry: Inquiry) -> SearchSpace:
     """Return the workloads and faults that both versions support, for runs that start on the base."""
     space = prepare(replace(inquiry.spec, upgrade_from=inquiry.base), inquiry.until).space
-    old = search_space(replace(inquiry.spec, version=inquiry.base, upgrade_from=inquiry.base))
+    old = search_space(replace(in_version(inquiry.spec, inquiry.base), upgrade_from=inquiry.base))
     faults = {
         family: shared
         for family, shapes in space.faults.items()
