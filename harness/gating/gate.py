@@ -58,6 +58,7 @@ from harness.gating.versions import acceptance, changed_code_in_base, settings
 from harness.gating.versions.change import HOST, Change, is_splitbrain_file
 from harness.gating.versions.dask_versions import Remote
 from harness.gating.versions.edits import Edit
+from harness.gating.versions.read_files import changed_and_read
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -115,7 +116,7 @@ def affected_protocols(change: Change, specs: Sequence[RunSpec]) -> Iterator[Aff
         source = versions.source_of(spec)
         files = change.files_of(source)
         if not is_splitbrain_file(source):
-            changed_code_in_base.reject_copies(change, files)
+            files |= changed_and_read(change, spec)
         generator_inputs = changed_code_in_base.generator_inputs(change, files)
         edits = change.edits({*files, *generator_inputs})
         is_built_in = spec.system in SYSTEMS

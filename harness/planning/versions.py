@@ -58,6 +58,8 @@ REPOSITORY_VARIABLES = (
     *("GIT_CONFIG", "GIT_GRAFT_FILE", "GIT_SHALLOW_FILE"),
 )
 """variables that tie git to one repository, wherever it is started. Git sets some of them for its hooks"""
+OF_A_BUILD = "splitbrain-build"
+"""the file that marks the ``.git`` of a build"""
 _LFS_POINTER = b"version https://git-lfs.github.com/spec/"
 SIMILARITY_MIN = 0.5
 """the share of equal lines from which a deleted file counts as renamed, as in git"""
@@ -68,7 +70,7 @@ def without_repository(variables: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in variables.items() if name not in REPOSITORY_VARIABLES}
 
 
-def git(repository: Path, *args: str, index: Path | None = None) -> str:
+def git(repository: Path, *args: str, index: Path | None = None, stdin: str = "") -> str:
     """Run git in ``repository``, and return its output without the last newline. Raises UsageError.
 
     ``index`` is a file to use in place of the repository's index.
@@ -79,7 +81,7 @@ def git(repository: Path, *args: str, index: Path | None = None) -> str:
     command = ["git", "-C", str(repository), *args]
     try:
         done = subprocess.run(
-            command, capture_output=True, stdin=subprocess.DEVNULL, env=variables, check=False
+            command, capture_output=True, input=os.fsencode(stdin), env=variables, check=False
         )
     except (OSError, ValueError) as e:
         raise UsageError(one_line(f"cannot run git, which is needed to read another version: {e}")) from e
@@ -92,10 +94,16 @@ def git(repository: Path, *args: str, index: Path | None = None) -> str:
 
 
 def repository_of(path: Path) -> Path:
-    """Return the root of the working tree that contains a file or directory. Raises UsageError."""
+    """Return the root of the working tree that contains a file or directory. Raises UsageError.
+
+    The copy in which a version was built is none. Its ``.git`` is only for the project's own commands.
+    """
     path = Path(path).resolve()
     directory = next(place for place in (path, *path.parents) if place.is_dir())
-    return Path(git(directory, "rev-parse", "--show-toplevel")).resolve()
+    root = Path(git(directory, "rev-parse", "--show-toplevel")).resolve()
+    if (root / ".git" / OF_A_BUILD).exists():
+        raise UsageError(f"{directory} is not in a git repository")
+    return root
 
 
 def commit_of(repository: Path, ref: str) -> str:

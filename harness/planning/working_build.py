@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import hashlib
 import os
-import re
-import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -21,25 +19,17 @@ import msgspec
 
 from harness.errors import UsageError, one_line
 from harness.planning import versions
+from harness.planning.build_command import IMAGE_VARIABLE, run_build, variables_of
 from harness.planning.cache import cache_directory
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.systems.compose.project import is_compose
-from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux, sudo_caller
 from splitbrain_io.stored_files import MARKER
 lazy from splitbrain_io.progress import say_progress
 
-IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
-"""This variable tells the build command how to tag an image."""
-BUILD_S = 3600.0
-"""A build that takes longer is assumed to hang."""
-LOG_LINES = 30
 OWN_IMAGES = "splitbrain-project:"
 """The tag of a working tree's image begins with this."""
-TOOL_VARIABLE = re.compile(
-    r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
-)
 
 
 class _Record(msgspec.Struct):
@@ -91,13 +81,6 @@ def is_outdated() -> bool:
     return False
 
 
-def variables_of(command: str) -> dict[str, str]:
-    """Return the environment variables that a build command names, and those of compilers."""
-    named = re.findall(r"\$\{?(\w+)", command)
-    names = (name for name in sorted(os.environ) if name in named or TOOL_VARIABLE.fullmatch(name))
-    return {name: os.environ[name] for name in names}
-
-
 def _checksum(*parts: object) -> str:
     return hashlib.sha256(ascii(parts).encode()).hexdigest()[:20]
 
@@ -137,32 +120,11 @@ def _build(command: str, tag: str) -> None:
         raise UsageError(one_line(f"build: {error}")) from error
 
 
-def failure(log: Path, problem: str) -> UsageError:
-    """Print the end of a failed build's output, and return the error, which has its last line."""
-    lines = log.read_text("utf-8", "replace").splitlines()[-LOG_LINES:] or ["no output"]
-    for line in lines[:-1]:
-        say(f"  | {line}")
-    return UsageError(one_line(f"{problem} ({log}): {lines[-1]}"))
-
-
 def _run(command: str, tag: str, log: Path) -> None:
     say_progress(f"building: {one_line(command)}")
     account, variables = ({}, {}) if IMAGE_VARIABLE in command else _as_owner()
-    with log.open("wb") as output:
-        try:
-            status = subprocess.call(
-                ["/bin/sh", "-c", command],
-                env={**os.environ, **variables, IMAGE_VARIABLE: tag},
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                timeout=BUILD_S,
-                **account,
-            )
-        except subprocess.TimeoutExpired:
-            raise failure(log, f"build: no result within {BUILD_S / 60:g} minutes") from None
-    if status:
-        raise failure(log, f"build: exit status {status}")
+    variables = {**os.environ, **variables, IMAGE_VARIABLE: tag}
+    run_build(command, log, "build: {problem}", env=variables, **account)
 
 
 def _as_owner() -> tuple[dict[str, Any], dict[str, str]]:

@@ -26,6 +26,10 @@ class Used(msgspec.Struct):
     """absolute path, with links resolved -> the SHA-256 of the content"""
     is_traced: bool = False
     """whether ``files`` also has every file that the node's processes executed or opened for reading"""
+    missing: list[str] = []
+    """the absolute paths that they looked for in vain"""
+    directories: list[str] = []
+    """the directories that they opened, as to list them"""
 
 
 class _Stored(msgspec.Struct):

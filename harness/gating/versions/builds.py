@@ -1,7 +1,7 @@
 """Builds a version in a copy of its files, so that the working tree stays as it is.
 
-A build is cached by its sources, its command and the variables that steer it. It is made in its final place, because
-programs record their paths, and it is complete once it has ``BUILD_FILE``.
+A build is cached by its sources, its commit and tags, its command and the variables that steer it. It is made in its
+final place, because programs record their paths, and it is complete once it has ``BUILD_FILE``.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ import hashlib
 import json
 import os
 import shutil
-import subprocess
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
@@ -20,14 +19,15 @@ from typing import Any, NamedTuple
 lazy import fcntl
 
 from harness.errors import UsageError, one_line
+from harness.gating.versions import copy_repositories
 from harness.live.containers import engine
 from harness.live.containers.base import image_contents, image_id
-from harness.live.reaper import watched
 from harness.live.third_party.versions import BUILD_FILE
 from harness.planning import cache
+from harness.planning.build_command import IMAGE_VARIABLE, run_build, variables_of
 from harness.planning.cache_access import barriers_to, copying, directory_for
 from harness.planning.versions import without_repository
-from harness.planning.working_build import BUILD_S, IMAGE_VARIABLE, failure, forget, variables_of
+from harness.planning.working_build import forget
 from splitbrain_io.platforms import require_linux
 
 NO_BUILD = "true"
@@ -60,8 +60,9 @@ class Build(NamedTuple):
 
 
 def files_below(directory: Path) -> dict[str, Path]:
-    """Return the files and links of a tree, without Python's caches."""
-    paths = (path for path in directory.rglob("*") if path.is_symlink() or path.is_file())
+    """Return the files and links of a tree, without Python's caches and its repository."""
+    entries = (path for path in directory.rglob("*") if not path.is_relative_to(directory / ".git"))
+    paths = (path for path in entries if path.is_symlink() or path.is_file())
     return {path.relative_to(directory).as_posix(): path for path in paths if path.suffix != ".pyc"}
 
 
@@ -85,6 +86,8 @@ class Builder:
     """the files that count as newer than the others, as after a checkout"""
     role: str = "gate"
     """Errors begin with this."""
+    commit: str = ""
+    """The copies are repositories with this commit as their HEAD, if one is given."""
 
     def build(self, name: str, sources: Sources, edited: Mapping[str, bytes] = {}) -> Build:
         """Build the version ``name``, in which some files may have ``edited`` content. Raises UsageError."""
@@ -93,7 +96,9 @@ class Builder:
             digests = {path: digest(file) for path, file in sorted(sources.items())}
             variables = {} if self.command is None else variables_of(self.command)
             recipe = (RECORD_FORMAT, self.root, self.command, variables, self.makes_image, inside)
-            inputs = ascii((recipe, digests, sorted(edited.items())))
+            has_history = self.commit not in ("", copy_repositories.NEW_HISTORY)
+            tags = copy_repositories.tags_of(self.root) if has_history else ""
+            inputs = ascii((recipe, self.commit, tags, digests, sorted(edited.items())))
             builds = directory_for("builds", barriers_to(self.root))
             tree = builds / hashlib.sha256(inputs.encode()).hexdigest()[:20]
             record = tree.with_suffix(".json")
@@ -105,6 +110,9 @@ class Builder:
                     shutil.rmtree(tree, ignore_errors=True)  # an earlier build has failed
                     with copying(self.root, tree):
                         _copy(sources, edited, tree, self.changed)
+                    if self.commit:
+                        copy_repositories.add_for_build(tree, self.root, self.commit)
+                    _mark_unread(tree, sources)
                     record.write_text(json.dumps(self._executed(name, tree, inside, digests)), "ascii")
                     (tree / BUILD_FILE).write_bytes(os.fsencode(self.root))
             products, read, period = json.loads(record.read_bytes())
@@ -120,7 +128,10 @@ class Builder:
         self.note(f"building {name}")
         forget()
         began = time.time()
-        self._run(self.command, name, tree, inside)
+        variables = without_repository(os.environ)
+        variables |= {IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
+        error = f"{self.role}: --build: {{problem}} for {name}"
+        run_build(self.command, tree.with_suffix(".log"), error, cwd=tree / inside, env=variables)
         period = [began, time.time()]
         read = [path for path in sources if _was_read(tree / path)]
         products = [path for path, file in files_below(tree).items() if digest(file) != sources.get(path)]
@@ -131,25 +142,6 @@ class Builder:
                 f"{self.role}: --build: expected it to tag an image as ${IMAGE_VARIABLE}, but it did not"
             )
         return [products, read, period]
-
-    def _run(self, command: str, name: str, tree: Path, inside: Path) -> None:
-        log = tree.with_suffix(".log")
-        log.touch(0o600)
-        variables = without_repository(os.environ)
-        variables |= {IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
-        shell_command = ["/bin/sh", "-c", command]
-        try:
-            with (
-                log.open("wb") as output,
-                watched(
-                    shell_command, cwd=tree / inside, env=variables, stdout=output, stderr=output
-                ) as shell,
-            ):
-                problem = f"exit status {shell.returncode}" if shell.wait(BUILD_S) else ""
-        except subprocess.TimeoutExpired:
-            problem = f"no result within {BUILD_S / 60:g} minutes"
-        if problem:
-            raise failure(log, f"{self.role}: --build: {problem} for {name}")
 
 
 class Order(NamedTuple):
@@ -165,7 +157,7 @@ class Order(NamedTuple):
 
 
 def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Collection[str]) -> None:
-    """Copy the files as new and unread, because a compiler's cache may trust their times."""
+    """Copy the files as new, because a compiler's cache may trust their times."""
     now = time.time()
     for path, file in sources.items():
         (tree / path).parent.mkdir(parents=True, exist_ok=True)
@@ -176,6 +168,11 @@ def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Coll
             shutil.copy(file, tree / path, follow_symlinks=False)
         os.utime(tree / path, (0, now + NEWER_S * (path in newer)), follow_symlinks=False)
     time.sleep(2 * NEWER_S)
+
+
+def _mark_unread(tree: Path, names: Collection[str]) -> None:
+    for name in names:
+        os.utime(tree / name, ns=(0, (tree / name).lstat().st_mtime_ns), follow_symlinks=False)
 
 
 def link_variables(compose_file: Path, copied_compose_file: Path) -> None:

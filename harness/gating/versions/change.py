@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import ast
 import filecmp
-import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache, cached_property
+from itertools import filterfalse
 from pathlib import Path
 
 from harness.errors import UsageError, one_line
@@ -25,8 +25,6 @@ REGISTRY = ROOT / "nodes" / "systems.py"
 """This module imports every built-in protocol. Following its imports would make each depend on all others."""
 DOCUMENTATION_SUFFIXES = (".md", ".rst")
 """Files with these suffixes are documentation, which cannot affect a system."""
-PATH_LIKE = re.compile(r"(\.\.?/)*\w[\w./-]{0,200}")
-"""A string literal that matches this pattern may be the name of a module or a file."""
 
 
 def common_commit(repository: Path, ref: str) -> str:
@@ -59,7 +57,7 @@ class Change:
         """The files of the working tree and its submodules, except those that git ignores."""
         tracked_names = versions.git(self.root, "ls-files", "-z", "--recurse-submodules").split("\0")
         files = {self.root / name for name in tracked_names}
-        files.update(_files_below(self.root, self.root))  # This adds the untracked files.
+        files.update(_files_below(self.root))  # This adds the untracked files.
         return frozenset(file for file in files if file.is_file() and self._is_in_project(file))
 
     @cached_property
@@ -120,68 +118,35 @@ class Change:
         return {file for file in files if requirements.is_list(file) and self._has_changed_requirements(file)}
 
     def files_of(self, source: Path) -> set[Path]:
-        """Return the working tree's files, including deleted ones, on which the protocol in ``source`` depends.
+        """Return the working tree's files, including deleted ones, that the protocol in ``source`` is known to need.
 
         These are the modules that it imports, directly or not, and the lists of requirements that have changed.
-        A user's protocol may load code and data in other ways too, so more files count for it.
+        read_files.py observes what else its runs read.
         """
         import_root, package = package_of(source)
-        is_built_in = import_root == ROOT and bool(package)
-        if is_built_in:
-            files = self._with_dependencies([source], (import_root,), follow_strings=False)
+        if import_root == ROOT and package:
+            files = self._with_imports([source], (import_root,))
         else:
-            files = self._files_of_user_protocol(source)
+            search_path = [source.parent, import_root, self.root, self.root / "src", Path.cwd()]
+            search_path += filter(self._is_in_project, (Path(entry).resolve() for entry in sys.path))
+            loaded = filterfalse(is_splitbrain_file, filter(self._is_in_project, loaded_module_files()))
+            imported = self._with_imports([source, *loaded], tuple(dict.fromkeys(search_path)))
+            files = set(filterfalse(is_splitbrain_file, imported))
         if self._is_in_project(source):
             files |= self._changed_requirement_files
         return files
 
-    def _files_of_user_protocol(self, source: Path) -> set[Path]:
-        """Return the files on which a user's protocol may depend.
-
-        These are its whole package, the project's modules that this process has loaded, and all modules and data
-        files that any of those import or name in a string.
-        """
-        import_root, package = package_of(source)
-        start = [source, *_loaded_module_files()]
-        if package:
-            start += self._files_of_package(import_root / package[0])
-        search_path = [source.parent, import_root, self.root, self.root / "src", Path.cwd()]
-        python_path = [Path(entry).resolve() for entry in sys.path]
-        search_path += [directory for directory in python_path if self._is_in_project(directory)]
-        files = self._with_dependencies(start, tuple(dict.fromkeys(search_path)), follow_strings=True)
-        # Leave out data that git ignores, such as machine code. The base lacks it, so it would always look new.
-        not_ignored = set(_files_below(self.root, self.root))
-        return {file for file in files if file.suffix == ".py" or file in not_ignored or self.before(file)}
-
-    def _files_of_package(self, directory: Path) -> list[Path]:
-        """Return the files of a top-level package, and the modules that the change has deleted from it."""
-        if not directory.is_relative_to(self.root):  # The repository is only a part of the package.
-            directory = self.root
-        old_directory = self.tree / directory.relative_to(self.root)
-        old_modules = {directory / file.relative_to(old_directory) for file in old_directory.rglob("*.py")}
-        old_modules -= versions.absent_files(self.root)
-        deleted = [module for module in old_modules if not module.exists()]
-        return _files_below(directory, self.root) + deleted
-
-    def _with_dependencies(
-        self, files: Iterable[Path], search_path: tuple[Path, ...], *, follow_strings: bool
-    ) -> set[Path]:
-        """Return those of the files that are in the project, and all that they import from it, directly or not.
-
-        ``follow_strings`` is for a user's code. It adds the files that string literals name, and leaves out
-        Splitbrain's own files.
-        """
+    def _with_imports(self, files: Iterable[Path], search_path: tuple[Path, ...]) -> set[Path]:
+        """Return those of the modules that are in the project, and all that they import from it, directly or not."""
         reached: set[Path] = set()
         pending = list(files)
         while pending:
             file = pending.pop()
-            if file in reached or not self._is_in_project(file):
-                continue
-            if follow_strings and is_splitbrain_file(file):
+            if file in reached or file.suffix != ".py" or not self._is_in_project(file):
                 continue
             reached.add(file)
-            if file.suffix == ".py" and file != REGISTRY:
-                pending += _direct_dependencies(file, search_path, follow_strings=follow_strings)
+            if file != REGISTRY:
+                pending += _imported_files(file, search_path)
         return reached
 
     def _is_in_project(self, path: Path) -> bool:
@@ -197,64 +162,44 @@ def is_splitbrain_file(file: Path) -> bool:
     return package[0] in PACKAGES
 
 
-def imported_names(file: Path) -> Iterator[str]:
-    """Yield the top-level packages and modules that a module imports by absolute name, also inside functions."""
-    if file.suffix != ".py":
-        return
-    for node in _imports_and_constants(file):
-        if isinstance(node, ast.Import):
-            for alias in node.names:
-                yield _top_level_name(alias.name)
-        elif isinstance(node, ast.ImportFrom) and node.module and node.level == 0:
-            yield _top_level_name(node.module)
-
-
-def _top_level_name(module: str) -> str:
-    return module.split(".", maxsplit=1)[0]
-
-
 def _content(file: Path) -> bytes:
     """Return the content of a file. It is empty if the file does not exist."""
     return file.read_bytes() if file.is_file() else b""
 
 
-def _loaded_module_files() -> list[Path]:
+def loaded_module_files() -> list[Path]:
     """Return the files of all modules that this process has imported."""
     files = [getattr(module, "__file__", None) for module in list(sys.modules.values())]
     return [Path(file).resolve() for file in files if isinstance(file, str)]
 
 
-def _files_below(directory: Path, root: Path) -> list[Path]:
-    """Return a directory's tracked and untracked files, except documentation, bytecode and what git ignores."""
-    listing = versions.git(
-        root, "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", str(directory)
-    )
+def _files_below(root: Path) -> list[Path]:
+    """Return a repository's tracked and untracked files, except documentation, bytecode and what git ignores."""
+    listing = versions.git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
     files = [root / name for name in listing.split("\0") if name]
     return [file for file in files if file.is_file() and file.suffix not in (*DOCUMENTATION_SUFFIXES, ".pyc")]
 
 
-def _imports_and_constants(file: Path) -> list[ast.AST]:
-    """Return the import statements and literals of a module. There are none if it is missing or does not parse."""
+def _imports(file: Path) -> list[ast.AST]:
+    """Return the import statements of a module. There are none if it is missing or does not parse."""
     if not file.is_file():
         return []
-    return _parse_imports_and_constants(file, file.stat().st_mtime_ns)
+    return _parse_imports(file, file.stat().st_mtime_ns)
 
 
 @cache
-def _parse_imports_and_constants(file: Path, _modified_ns: int) -> list[ast.AST]:
+def _parse_imports(file: Path, _modified_ns: int) -> list[ast.AST]:
     """Parse a module. The time of its last modification is an argument only so that an edit misses the cache."""
     try:
         nodes = ast.walk(ast.parse(file.read_bytes()))
     except SyntaxError, ValueError:
         return []
-    return [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom | ast.Constant)]
+    return [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)]
 
 
-def _direct_dependencies(
-    file: Path, search_path: tuple[Path, ...], *, follow_strings: bool
-) -> Iterator[Path]:
-    """Yield the files that a module imports. With ``follow_strings``, also yield those that its strings may name."""
-    for node in _imports_and_constants(file):
+def _imported_files(file: Path, search_path: tuple[Path, ...]) -> Iterator[Path]:
+    """Yield the files that a module imports."""
+    for node in _imports(file):
         match node:
             case ast.Import(names=aliases):
                 for alias in aliases:
@@ -265,12 +210,6 @@ def _direct_dependencies(
                     # The imported name may itself be a module.
                     name = f"{module}.{alias.name}" if module else alias.name
                     yield from _module_files(name, directories)
-            case ast.Constant(value=str(text)) if follow_strings and PATH_LIKE.fullmatch(text):
-                directories = (file.parent, *search_path)
-                as_module_name = text.removesuffix(".py").replace("/", ".")
-                yield from _module_files(as_module_name, directories)
-                for directory in directories:
-                    yield from _data_files(directory / text)
 
 
 def _relative_import_root(file: Path, dots: int) -> tuple[Path, ...]:
@@ -290,12 +229,3 @@ def _module_files(dotted_name: str, directories: Iterable[Path]) -> Iterator[Pat
             as_module = parent / f"{part}.py"
             yield from (file for file in (as_package, as_module) if file.is_file())
             parent /= part
-
-
-def _data_files(path: Path) -> Iterator[Path]:
-    """Yield the data file at a path. For a directory other than a repository, yield the data files directly in it."""
-    is_plain_directory = path.is_dir() and not (path / ".git").exists()
-    files = path.iterdir() if is_plain_directory else [path]
-    for file in files:
-        if file.is_file() and file.suffix not in (*DOCUMENTATION_SUFFIXES, ".py", ".pyc"):
-            yield file.resolve()

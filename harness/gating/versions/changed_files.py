@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Callable, Collection
 from fnmatch import fnmatchcase
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path, PurePosixPath
 
 from harness.failures import committed_records
@@ -41,17 +41,33 @@ class ChangedFiles:
         # A sparse checkout lacks these only on the disk.
         absent = versions.absent_files(change.root)
         self.new |= {name: file for name, file in self.old.items() if change.root / name in absent}
-        lines = acceptance.lines(change.before(change.root / IGNORED_FILE), f"{IGNORED_FILE} of the base")
-        paths = (line.removeprefix("./").strip("/") for line in lines if not line.startswith("#"))
-        self._ignored = list(filter(None, paths))
+        self._ignored = _patterns(change.before(change.root / IGNORED_FILE), f"{IGNORED_FILE} of the base")
         differing = list(filter(self._differs, sorted(self.old.keys() | self.new.keys())))
         self.skipped = list(filter(self.needs_no_run, differing))
         self.changed = [name for name in differing if not self.needs_no_run(name)]
 
     def needs_no_run(self, name: str) -> bool:
-        paths = [name, *map(str, PurePosixPath(name).parents[:-1])]
-        is_ignored = any(fnmatchcase(path, pattern) for path in paths for pattern in self._ignored)
-        return is_ignored or any(fnmatchcase(name, pattern) for pattern in NEVER_RUN)
+        return _is_listed(name, self._ignored) or any(fnmatchcase(name, pattern) for pattern in NEVER_RUN)
+
+    @cached_property
+    def listed_ignored(self) -> dict[str, Path]:
+        """The files that git ignores and the working tree's list names. The copies of both versions get them.
+
+        A line for a tracked directory, such as ``frontend``, does not name what is ignored in it.
+        """
+        if IGNORED_FILE not in self.new:
+            return {}
+        patterns = _patterns(self.new[IGNORED_FILE].read_bytes(), IGNORED_FILE)
+        files = {}
+        for entry in self.ignored_entries():
+            name, path = entry.rstrip("/"), self.root / entry
+            naming = [line for line in patterns if fnmatchcase(name, line) or line.startswith(f"{name}/")]
+            if naming and not self.is_installed_or_cached(name):
+                below = files_below(path) if entry.endswith("/") else {"": path}
+                files |= {
+                    entry + rest: file for rest, file in below.items() if _is_listed(entry + rest, naming)
+                }
+        return files
 
     def is_output(self, path: Path) -> bool:
         """Return whether Splitbrain has written a file. Others in the store's directory are the project's."""
@@ -72,9 +88,12 @@ class ChangedFiles:
 
     def may_share(self, name: str) -> bool:
         """Return whether a path that git ignores is installed, in a cache, or listed as harmless."""
+        return self.is_installed_or_cached(name) or self.needs_no_run(name) or name in self.listed_ignored
+
+    def is_installed_or_cached(self, name: str) -> bool:
         paths = [self.root / name, *(self.root / one for one in PurePosixPath(name).parents[:-1])]
         is_generated = any(map(compose_upgrades.is_generated_directory, paths))
-        return is_generated or any(map(_has_packages, paths)) or self.needs_no_run(name)
+        return is_generated or any(map(_has_packages, paths))
 
     def ignored_entries(self) -> list[str]:
         """Return the files and whole directories that git ignores, except for caches and the gate's outputs."""
@@ -92,6 +111,17 @@ class ChangedFiles:
         return (
             name not in self.old or name not in self.new or digest(self.old[name]) != digest(self.new[name])
         )
+
+
+def _patterns(content: bytes, description: str) -> list[str]:
+    lines = acceptance.lines(content, description)
+    paths = (line.removeprefix("./").strip("/") for line in lines if not line.startswith("#"))
+    return list(filter(None, paths))
+
+
+def _is_listed(name: str, patterns: Collection[str]) -> bool:
+    paths = [name, *map(str, PurePosixPath(name).parents[:-1])]
+    return any(fnmatchcase(path, pattern) for path in paths for pattern in patterns)
 
 
 def is_installed(path: Path, tree: Path) -> bool:

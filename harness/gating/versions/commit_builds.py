@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from harness.errors import UsageError
 from harness.gating.versions.builds import Builder, files_below, link_variables
 from harness.planning import versions
+from harness.planning.build_command import IMAGE_VARIABLE
 from harness.planning.project import build_in
 from harness.planning.spec import RunSpec
-from harness.planning.working_build import IMAGE_VARIABLE
 from harness.storage.project_commit import record_build
 
 
@@ -38,7 +38,8 @@ def at_version(spec: RunSpec, version: str, note: Callable[[str], None]) -> RunS
         )
     tree = versions.tree_of(root, commit)
     command = build_in(tree / Path.cwd().relative_to(root), spec.build)
-    build = Builder(root, command, note, makes_image, role="--at").build(version, files_below(tree))
+    builder = Builder(root, command, note, makes_image, role="--at", commit=commit)
+    build = builder.build(version, files_below(tree))
     if not is_stack:
         record_build(build.version, root, commit)
         return replace(spec, version=build.version, build=command)

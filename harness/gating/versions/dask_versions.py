@@ -8,7 +8,7 @@ import shutil
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import chdir, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -20,6 +20,7 @@ from harness.campaigns.dask.project_copies import Copies
 from harness.gating.versions.builds import Build, Order, files_below, locked
 from harness.gating.versions.change import Change
 from harness.gating.versions.changed_files import ChangedFiles
+from harness.gating.versions.copy_repositories import NEW_HISTORY
 from harness.live.third_party.versions import Version
 from harness.planning import cache, versions
 from harness.planning.cache_access import ONLY_ROOT, barriers_to, directory_for
@@ -122,7 +123,8 @@ def _unpack(shipment: _Shipment) -> Copy:
     start.mkdir(parents=True, exist_ok=True)
     for order, original, imports in shipment.builds:
         with chdir(start):
-            build = moves.value(order).execute()
+            moved = moves.value(order)
+            build = moved._replace(builder=replace(moved.builder, commit=NEW_HISTORY)).execute()
         Version(str(build.directory)).import_from(moves.value(imports))
         places |= {str(original.directory): str(build.directory), original.version: build.version}
     return Copy(Moves(places), start, [moves.text(one) for one in shipment.imports])

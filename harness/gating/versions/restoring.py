@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from harness.campaigns.dask.moved_paths import Moves
 from harness.errors import UsageError, one_line
 from harness.gating.versions.builds import Builder, digest, files_below, id_of_image, locked
+from harness.gating.versions.copy_repositories import check_out
 from harness.gating.versions.redacted_files import with_secrets
 from harness.live.third_party.versions import BUILD_FILE, Version
 from harness.planning import cache, versions
@@ -130,7 +131,8 @@ class _Restorer:
         def announce(step: str) -> None:
             self.say(f"{step} with the gate's command: {recipe.command}")
 
-        return Builder(root, recipe.command, announce, bool(recipe.image), frozenset(recipe.newer))
+        newer = frozenset(recipe.newer)
+        return Builder(root, recipe.command, announce, bool(recipe.image), newer, commit=self.sources.base)
 
     def _files(self, recipe: Recipe) -> dict[str, Path]:
         files = files_below(self._base)
@@ -163,12 +165,7 @@ class _Restorer:
                     _write(_cleared(part, name), file)
                 for name, path in self._untracked.items():
                     shutil.copy(path, _cleared(part, name), follow_symlinks=False)
-            objects = self.clone / versions.git(self.clone, "rev-parse", "--git-path", "objects")
-            hashes = versions.git(self.clone, "rev-parse", "--show-object-format")
-            versions.git(part, "init", "--quiet", f"--object-format={hashes}")
-            (part / ".git/objects/info/alternates").write_bytes(os.fsencode(objects))
-            versions.git(part, "update-ref", "--no-deref", "HEAD", self.sources.base)
-            versions.git(part, "read-tree", "HEAD")
+            check_out(part, self.clone, self.sources.base)
             part.rename(self._tree)
 
     def _link_ignored(self) -> None:

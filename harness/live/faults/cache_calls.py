@@ -26,7 +26,7 @@ from splitbrain_io.console import say_error
 
 
 class FileTrace(NamedTuple):
-    """Adds the files that processes read or execute to ``start``, except what the programs ``helpers`` read."""
+    """Adds the files that processes read, execute or look for to ``start``, except for the programs ``helpers``."""
 
     start: Start
     helpers: set[str]
@@ -41,10 +41,12 @@ class FileTrace(NamedTuple):
             return
         except OSError, OverflowError:  # the call has bad arguments, or the thread has died
             return
-        if intercept.file_calls_of(os.uname().machine)[number][0].startswith("exec"):
+        call = intercept.file_calls_of(os.uname().machine)[number][0]
+        if call.startswith("exec"):
             self.start.paths.add(path)
         elif path and program not in self.helpers and not path.startswith("/proc/"):
-            self.start.paths.update((path, program))  # no call names the interpreter on a #! line
+            self.start.paths.add(program)  # no call names the interpreter on a #! line
+            (self.start.paths if call.startswith("open") else self.start.looked_up).add(path)
 
 
 def _runs_own_program(tid: int) -> bool:

@@ -95,9 +95,16 @@ FILE_CALLS = (
     ("openat2", 437, 437, 0, 1),
     ("execve", 59, 221, None, 0),
     ("execveat", 322, 281, 0, 1),
+    ("stat", 4, None, None, 0),
+    ("lstat", 6, None, None, 0),
+    ("newfstatat", 262, 79, 0, 1),
+    ("statx", 332, 291, 0, 1),
+    ("access", 21, None, None, 0),
+    ("faccessat", 269, 48, 0, 1),
+    ("faccessat2", 439, 439, 0, 1),
 )
-"""the calls that may read or execute a file, for the option ``trace_files``"""
-NOT_READING = os.O_WRONLY | os.O_DIRECTORY | os.O_PATH
+"""the calls that may read, execute or look for a file, for the option ``trace_files``"""
+NOT_READING = os.O_WRONLY | os.O_PATH
 REQUEST = "user.splitbrain."
 """mount.py takes the removal of an extended attribute with this prefix as a request. Elsewhere it does nothing."""
 MACHINES = {"x86_64": (0, 0xC000003E, 317), "aarch64": (1, 0xC00000B7, 277)}
@@ -262,7 +269,7 @@ def pass_on(data: str, tid: int, number: int, arguments: list[int]) -> None:
 
 
 def file_of(tid: int, number: int, arguments: list[int]) -> str:
-    """Return the absolute path that one of ``FILE_CALLS`` reads or executes, or "". Raises OSError, OverflowError."""
+    """Return the absolute path that one of ``FILE_CALLS`` names; "" for a write. Raises OSError, OverflowError."""
     call, fd_at, path_at = file_calls_of(os.uname().machine)[number]
     if call == "openat2" and int.from_bytes(_read(tid, arguments[2], 8), sys.byteorder) & NOT_READING:
         return ""

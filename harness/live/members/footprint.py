@@ -28,6 +28,8 @@ class Start:
     image: str = ""
     paths: set[str] = field(default_factory=set)
     """absolute paths, which need not exist"""
+    looked_up: set[str] = field(default_factory=set)
+    """the paths that it only asked about, as with stat(2)"""
     is_traced: bool = False
 
 
@@ -59,9 +61,14 @@ class Footprint:
     def _used(self, version: str) -> Used:
         starts = [start for start in self._starts if start.version == version]
         noted = set[str]().union(*(start.paths for start in starts))
-        digests = {path: cached_sha256(path) for path in sorted(set(self._resolved(noted)))}
+        found = sorted(set(self._resolved(noted)))
+        directories = [path for path in found if os.path.isdir(path)]  # noqa: PTH112 (never raises)
+        digests = {path: cached_sha256(path) for path in found if path not in directories}
         files = {path: digest for path, digest in digests.items() if digest}
-        return Used(version, starts[-1].image, files, all(start.is_traced for start in starts))
+        asked = noted.union(*(start.looked_up for start in starts))
+        missing = {os.path.normpath(path) for path in asked if not os.path.lexists(path)}
+        is_traced = all(start.is_traced for start in starts)
+        return Used(version, starts[-1].image, files, is_traced, sorted(missing), directories)
 
     def _resolved(self, paths: Iterable[str]) -> Iterator[str]:
         """Yield the real paths of the files that belong in the record."""

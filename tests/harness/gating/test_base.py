@@ -55,19 +55,21 @@ def change_of(project):
     return Change(project.root, versions.tree_of(project.root, "main"))
 
 
-@pytest.mark.nightly_except("fresh")
+@pytest.mark.nightly
 @pytest.mark.parametrize("how", ["fresh", "stale", "lazy", "mapped"])
 def test_an_installed_copy_of_changed_code_is_rejected(project, tmp_path_factory, how):
     name, site = f"shop_{how}", tmp_path_factory.mktemp("site")
     package = project.root / "packages/src" / ("lib" if how == "mapped" else name)
     package.mkdir(parents=True)
-    (package / "__init__.py").write_text(f"{name} = 1\n")
-    project.commit(CORRECT + (f"def late():\n    import {name}\n" if how == "lazy" else f"import {name}\n"))
+    common = "".join(f"def handler_{number}(request): return request\n" for number in range(20))
+    (package / "__init__.py").write_text(f"{common}{name} = 1\n")
+    late = CORRECT.replace("self.writes += 1", f"self.writes += 1; import {name}")
+    project.commit(late if how == "lazy" else f"{CORRECT}import {name}\n")
     (site / name).mkdir()
-    (site / name / "__init__.py").write_text(f"{name} = {0 if how == 'stale' else 2}\n")
+    (site / name / "__init__.py").write_text(f"{common}{name} = {0 if how == 'stale' else 2}\n")
     sys.path.append(str(site))
     assert project.gate().code == 0
-    (package / "__init__.py").write_text(f"{name} = 2\n")
+    (package / "__init__.py").write_text(f"{common}{name} = 2\n")
     refused(project.gate(), name, "pip install -e")
 
 

@@ -10,7 +10,6 @@ from harness.errors import UsageError
 from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.scope import scope_of
 from harness.gating.versions.changed_files import IGNORED_FILE
-from harness.limitations import Effect
 from harness.planning.spec import RunSpec
 from tests.harness.gating import projects
 from tests.harness.gating.projects import git
@@ -61,7 +60,6 @@ def test_a_node_may_use_only_its_own_copy(project, evidence_of, outside):
         own(evidence, "old", "protocol.py"),
         project.root / "same.py",
         write(project.root / "venv/bin/tool"),
-        write(project.root / "out/notes", "text"),
         write(outside / "redis-server"),
         write(outside / "library/protocol.py", "import os\n"),
         write(outside / "tiny.py", "x = 1"),
@@ -70,7 +68,6 @@ def test_a_node_may_use_only_its_own_copy(project, evidence_of, outside):
         own(evidence, "new", "same.py"),
         project.root / "protocol.py",
         write(project.root / "out/kv"),
-        write(project.root / "out/stale"),
         write(outside / "kv"),
         write(outside / "protocol.py", SERVER[50:]),
         write(project.root / "venv/lib/same.py", SERVER),
@@ -177,28 +174,17 @@ def test_another_build_of_a_binary_and_a_renamed_copy_are_rejected(evidence_of, 
         evidence.check_copies()
 
 
-def test_an_ignored_file_stops_the_gate_if_the_change_did_not_reach_the_nodes(project, evidence_of):
+def test_an_ignored_file_of_the_working_tree_must_be_listed(project, evidence_of):
+    used = {write(project.root / "out/any", "text")}
     evidence = evidence_of("true")
-    evidence.by_nodes["new"] = {own(evidence, "new", "protocol.py"), write(project.root / "out/any", "text")}
+    evidence.by_nodes["new"] = used
     with pytest.raises(UsageError) as error:
-        evidence.check_use()
-    assert mentions(str(error.value), "out/any", "kv.c", "--build", IGNORED_FILE)
-    evidence.by_nodes["new"] |= {own(evidence, "new", "kv.c"), own(evidence, "new", "kv.lock")}
-    evidence.check_use()
-    [limitation] = evidence.limitations()
-    assert (limitation.effect, limitation.names) == (Effect.INCONCLUSIVE, ("out/any",))
-
-
-def test_an_ignored_file_is_run_if_the_command_has_nothing_of_the_version(project, evidence_of):
-    evidence = evidence_of()
-    file = write(project.root / "out/any", "text")
-    evidence.by_nodes["new"] = {file}
-    for words in (["python", "-m", "kv"], ["node", "--env-file"], ["out/kv", "--config"]):
-        evidence.add_command([*words, str(file), *(["protocol.py"] if "node" in words else [])])
-    evidence.check_copies()
-    evidence.add_command(["java", "-jar", str(file)])
-    with pytest.raises(UsageError, match="ignores"):
         evidence.check_copies()
+    assert mentions(str(error.value), "`out/any`", "--build", IGNORED_FILE)
+    write(project.root / IGNORED_FILE, "out/any")
+    evidence = evidence_of("true")
+    evidence.by_nodes["new"] = used
+    evidence.check_copies()
 
 
 def test_versions_share_packages_caches_and_what_the_base_lists(project, evidence_of):
@@ -271,7 +257,7 @@ def test_a_stack_reads_only_what_it_copies_or_mounts(project, copied, mount, cha
     evidence = stack_evidence(project, copied, *changed, mount=mount)
     assert evidence.shared() == ["src/kv.c"]
     with pytest.raises(UsageError, match=word):
-        evidence.check_use()
+        evidence.check_copies()
 
 
 @pytest.mark.needs("compose")

@@ -233,27 +233,15 @@ def test_what_keeps_the_gate_from_starting_gets_one_line(project, call, tmp_path
     refused(project.gate(base="HEAD~1"), "shallow")
 
 
-@pytest.mark.nightly_except("parts/inner.py", "conf/limits.json")
-@pytest.mark.parametrize("name", ["beside.py", "parts/inner.py", "conf/limits.json", "named.py"])
-def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
-    for file in (
-        "parts/__init__.py",
-        "parts/inner.py",
-        "conf/limits.json",
-        "named.py",
-        "unrelated.py",
-        "built.so",
-    ):
-        (tmp_path / file).parent.mkdir(exist_ok=True)
-        (tmp_path / file).write_text("")
+def test_a_protocol_depends_on_what_it_imports_even_if_no_run_does(tmp_path):
+    (tmp_path / "parts").mkdir()
+    for file in ("parts/__init__.py", "parts/inner.py", "unrelated.py"):
+        (tmp_path / file).touch()
     (tmp_path / "beside.py").write_text("def late():\n    from parts import inner\n")
-    (tmp_path / "protocol.py").write_text("import beside\nNAMES = 'conf/limits.json', 'named', 'built.so'\n")
-    (tmp_path / ".gitignore").write_text("*.so\n")
+    (tmp_path / "protocol.py").write_text("import beside\n")
     git(tmp_path, "init", "--quiet")
     files = Change(tmp_path, tmp_path / "empty").files_of(tmp_path / "protocol.py")
-    assert tmp_path / name in files
-    assert tmp_path / "unrelated.py" not in files
-    assert tmp_path / "built.so" not in files
+    assert {file.name for file in files} == {"protocol.py", "beside.py", "__init__.py", "inner.py"}
 
 
 @pytest.mark.nightly_except(

@@ -24,6 +24,7 @@ from harness.gating.versions.edits import edits
 from harness.live.processes.process import Binary
 from harness.live.third_party.versioned_program import unused_sources
 from harness.live.third_party.versions import Version
+from harness.planning import build_command
 from harness.planning.spec import RunSpec
 from harness.storage.gate_origin import GATES, record_change
 from harness.storage.store import RUN_FILE, Store
@@ -186,7 +187,7 @@ def test_a_base_directory_is_compared_with_the_program_under_test():
 
 
 def test_a_build_that_hangs_is_ended(project, monkeypatch):
-    monkeypatch.setattr(builds, "BUILD_S", 0.05)
+    monkeypatch.setattr(build_command, "BUILD_S", 0.05)
     project.edit("")
     with pytest.raises(UsageError, match="minutes"):
         subjects("./kv", build="sleep 60; true")

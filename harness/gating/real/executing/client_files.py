@@ -51,7 +51,7 @@ def _record_opened_files() -> set[str]:
     opened_files: set[str] = set()
 
     def audit_hook(event: str, arguments: tuple[Any, ...]) -> None:
-        if event == "open" and not _is_opened_by_harness():
+        if event == "open" and not is_called_by_harness():
             with suppress(TypeError):  # The argument is a file descriptor.
                 opened_files.add(os.fsdecode(arguments[0]))
 
@@ -59,9 +59,9 @@ def _record_opened_files() -> set[str]:
     return opened_files
 
 
-def _is_opened_by_harness() -> bool:
+def is_called_by_harness() -> bool:
     """Return whether the nearest caller outside the ``LIBRARIES`` is the harness, which only records files."""
-    frame = sys._getframe(2)  # noqa: SLF001 (this skips the frames of this function and of the audit hook)
+    frame = sys._getframe(2)  # noqa: SLF001 (this skips the frames of this function and of its caller, a hook)
     while frame.f_back and _top_package(frame) in LIBRARIES:
         frame = frame.f_back
     return frame.f_code.co_filename.startswith(HARNESS)

@@ -32,12 +32,12 @@ from harness.gating.versions.change import HOST, Change
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.gating.versions.edits import Edit, edits
 from harness.planning import compose_upgrades, versions
+from harness.planning.build_command import IMAGE_VARIABLE
 from harness.planning.project import build_in
 from harness.planning.project_root import PROJECT_FILE
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import declared_image, node_programs, sources
-from harness.planning.working_build import IMAGE_VARIABLE
 from harness.storage.provenance import own_files, program_files
 from nemeses.types.upgrade import NEW, OLD
 
@@ -178,15 +178,17 @@ class TwoVersions:
 
     def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
         """Return the builders of the base and of the change."""
-        builder = Builder(self._change.root, command, self._note, makes_image)
+        root = self._change.root
+        builder = Builder(root, command, self._note, makes_image, commit=versions.commit_of(root, "HEAD"))
         base_command = build_in(self._change.old(Path.cwd()), command)
-        base_builder = with_fields(builder, command=base_command)
+        base_builder = with_fields(builder, command=base_command, commit=self._commit)
         return base_builder, with_fields(builder, changed=frozenset(self._files.changed))
 
     def _build(
         self, builder: Builder, name: str, sources: Sources, edited: Mapping[str, bytes] = {}
     ) -> Build:
         """Build a version, and keep the order with which another machine can repeat that."""
+        sources = {**self._files.listed_ignored, **sources}
         build = builder.build(name, sources, edited)
         portable_builder = with_fields(builder, note=print)
         order = Order(portable_builder, name, sources, edited)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -23,13 +23,12 @@ from harness.gating.real.versions.file_comparison import (
     resembles,
     size,
 )
+from harness.gating.real.versions.lacking_files import lacking_files
 from harness.gating.real.versions.stack_files import StackFiles
 from harness.gating.versions.builds import NO_BUILD, Build
 from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles, is_installed
 from harness.limitations import Kind, Limitation
-from harness.live.third_party.versions import Version
 from harness.planning.project_root import PROJECT_FILE
-from harness.storage.launch import read_launches
 from harness.storage.used_files import read_used
 from nemeses.types.upgrade import NEW, OLD
 from splitbrain_io.english import listing
@@ -41,10 +40,6 @@ BOOKKEEPING = (".gitignore", IGNORED_FILE, PROJECT_FILE)
 NAMES_MAX = 3
 """A message lists at most this many files."""
 WORDS = {OLD: "the base", NEW: "the change"}
-MAKE_OR_LIST = (
-    f"--build to make or copy it, or the base's {IGNORED_FILE} to list it if both versions may share it"
-)
-"""An error ends with this advice if it is about a file that git ignores."""
 OR_LIST = f"or the base's {IGNORED_FILE} to list that path if it cannot affect the system"
 """An error ends with this advice if it is about a changed file that does not reach the nodes."""
 
@@ -80,8 +75,8 @@ class Evidence:
     """The working tree's client and checks have imported or opened these files."""
     by_own_client: set[Path] = field(default_factory=set)
     """The base's own client, if that is used, has imported or opened these files."""
-    scripts: set[Path] = field(default_factory=set)
-    """The nodes' commands gave these files to a third-party program to run."""
+    lacking: set[str] = field(default_factory=set)
+    """Nodes have looked for the files with these names, which the copies lack because git ignores them."""
 
     # These methods collect the evidence.
 
@@ -98,17 +93,7 @@ class Evidence:
                     version = record.version or NEW
                     self.by_nodes[version].update(Path(file) for file in record.files)
                     self.is_traced |= record.is_traced
-            for launch in read_launches(run.directory).values():
-                self.add_command(launch.command)
-
-    def add_command(self, words: Sequence[str]) -> None:
-        """Note the first argument of a command that names no file of a version, as in ``java -jar FILE``."""
-        arguments = [word for word in words[1:] if not word.startswith("-")]
-        versions = [Version(str(build.directory)) for build in self._all_builds()]
-        if not arguments or any(_command_names_file_of(version, words) for version in versions):
-            return
-        paths = [Path(part) for part in arguments[0].split(os.pathsep)]  # A class path has several parts.
-        self.scripts.update(_resolved(path) for path in paths if path.is_absolute())
+                    self.lacking.update(lacking_files(record, self.builds[version], self.files))
 
     # These methods say which files were used, and which were not.
 
@@ -155,10 +140,6 @@ class Evidence:
         if names := self._changed_only_for_unused_packages():
             lack = f"no node used a package that --build installed from {listing(names, NAMES_MAX)}"
             yield Limitation(Kind.UNTRIED, lack, "review that by hand", names=tuple(names))
-        if names := self._ignored_in_use():
-            lack = f"both versions used the working tree's {listing(names, NAMES_MAX)}, which git ignores"
-            remedy = f"make that with --build, or list it in {IGNORED_FILE} if they may share it"
-            yield Limitation(Kind.NOT_SEPARATED, lack, remedy, names=tuple(names[:NAMES_MAX]))
 
     def _changed_but_not_run(self) -> list[str]:
         """Return the changed files, apart from unit tests, that no node or client has used directly."""
@@ -204,20 +185,24 @@ class Evidence:
         differs_beyond_packages = any(self._differs(product) for product in self._products)
         return [] if differs_beyond_packages else names
 
-    def _ignored_in_use(self) -> list[str]:
-        """Return the files that git ignores, and that nodes have taken from the working tree."""
-        names = set(self.stack.required)
+    def _unlisted(self) -> set[str]:
+        """Return the files that git ignores and no line lists, and that nodes have used or looked for."""
+        names = {*self.stack.required, *self.lacking}
         for version, used in self.by_nodes.items():
-            names.update(self._name_of(path) for path in used if self._is_ignored_file(path, version))
-        return sorted(names)
+            paths = (
+                path for path in used if path.is_relative_to(self.root) and not self.files.is_output(path)
+            )
+            names.update(
+                name
+                for name in map(self._name_of, paths)
+                if not (self._belongs_to(version, name) or self.files.may_share(name))
+            )
+        return names
 
-    def _is_ignored_file(self, path: Path, version: str) -> bool:
-        """Return whether a file is in the working tree but not in a version, and is not known to be harmless."""
-        if not path.is_relative_to(self.root) or self.files.is_output(path):
-            return False
-        name = self._name_of(path)
-        is_in_version = any((build.directory / name).exists() for build in self.builds[version])
-        return not (name in self.files.new or is_in_version or self.files.may_share(name))
+    def _belongs_to(self, version: str, name: str) -> bool:
+        return name in self.files.new or any(
+            (build.directory / name).exists() for build in self.builds[version]
+        )
 
     # These methods raise UsageError if the runs did not compare the two versions.
 
@@ -239,12 +224,17 @@ class Evidence:
         for version in self.by_nodes:
             self._check_files_of_nodes(version)
         self._check_files_of_client()
+        if unlisted := sorted(self._unlisted()):
+            raise UsageError(
+                f"gate: the nodes look for {listing(unlisted, NAMES_MAX)}, which git ignores; expected --build to "
+                f"make that, or the line `{unlisted[0]}` in {IGNORED_FILE} if both versions may share it"
+            )
         if self.has_containers:  # What containers get does not depend on how far a run came.
-            self._check_shared_code()
+            self._check_images_differ()
 
     def check_use(self) -> None:
         """Raise UsageError if nodes that worked did so without what their version contains or builds."""
-        self._check_shared_code()
+        self._check_images_differ()
         unread = self.unread()
         nodes_use_version = self.has_containers or any(
             self._is_in_a_build(path) for path in self.by_nodes[NEW]
@@ -266,7 +256,7 @@ class Evidence:
 
     def check_failed_base(self) -> None:
         """Raise UsageError if the base of a stack may have failed for lack of what git ignores."""
-        ignored = self.stack.required or self.stack.ignored
+        ignored = self.stack.ignored
         if ignored and not self.has_same_images:
             raise UsageError(
                 f"gate: the base fails, and lacks what git ignores, but the change's containers get "
@@ -291,17 +281,9 @@ class Evidence:
                     "with `pip install -e`, or set PYTHONPATH"
                 )
 
-    def _check_shared_code(self) -> None:
-        """Raise UsageError if the change did not reach the nodes, and what both versions share may be why."""
+    def _check_images_differ(self) -> None:
         without_effect = self._changed_without_effect()
-        if not without_effect:
-            return
-        if ignored := self._ignored_in_use():
-            raise UsageError(
-                f"gate: the nodes use {ignored[0]}, which git ignores, but not the changed {without_effect[0]}; "
-                f"expected {MAKE_OR_LIST}"
-            )
-        if self.has_same_images:
+        if without_effect and self.has_same_images:
             raise UsageError(
                 f"gate: both versions have the same images, although {without_effect[0]} differs; "
                 f"expected the images to be built from it, {OR_LIST}"
@@ -318,7 +300,11 @@ class Evidence:
         if self.files.is_output(path):
             return ""
         if path.is_relative_to(self.root) and not is_installed(path, self.root):
-            return self._objection_to_working_tree(path, version)
+            name = self._name_of(path)
+            is_outdated = self._belongs_to(version, name) and not is_same(path, own_build.directory / name)
+            return (
+                "in place of its own copy; expected a path relative to its directory" if is_outdated else ""
+            )
         if self._was_written_by_both_builds(path):
             return "which --build wrote for both versions; expected it to write into its own directory"
         if self._is_installed_by_build(path, version):
@@ -331,18 +317,6 @@ class Evidence:
             if name in self._products:
                 return f"but --build makes {name}; expected the node to run that"
             return f"an outside copy of {name}; use --build or `pip install -e`, or name the repository's"
-        return ""
-
-    def _objection_to_working_tree(self, path: Path, version: str) -> str:
-        """Say why a version must not use a file of the working tree. The text is empty if it may use the file."""
-        if self._is_ignored_file(path, version):
-            is_code = is_executable(path) or path in self.scripts
-            return f"which git ignores; expected {MAKE_OR_LIST}" if is_code else ""
-        name = self._name_of(path)
-        own_copy = self.builds[version][0].directory / name
-        belongs_to_a_version = name in self.files.new or own_copy.exists()
-        if belongs_to_a_version and not is_same(path, own_copy):
-            return "in place of its own copy; expected a path relative to its directory"
         return ""
 
     # These methods find out where a file comes from.
@@ -459,17 +433,6 @@ def _was_written_by(path: Path, builds: Iterable[Build]) -> bool:
     """Return whether a file last changed while one of these builds ran."""
     periods = (build.period for build in builds)
     return path.exists() and any(began <= path.stat().st_ctime <= ended for began, ended in periods)
-
-
-def _command_names_file_of(version: Version, words: Sequence[str]) -> bool:
-    """Return whether a command names a program or a file of a version."""
-    if any(str(version.directory) in word for word in words):
-        return True
-    working_directory = version.working_directory or version.directory
-    relative_words = [word for word in words if not Path(word).is_absolute()]
-    if any(os.path.isfile(working_directory / word) for word in relative_words):  # noqa: PTH113 (never raises)
-        return True
-    return bool(version.which(words[0]))
 
 
 def _plain_name(path: Path) -> str:

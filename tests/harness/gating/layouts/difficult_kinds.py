@@ -71,6 +71,38 @@ IGNORED_CONFIGURATION = Kind(
     PYTHON_TEST,
     ignored="/local.conf",
     places=SOURCE,
+    is_refused=True,
+)
+LISTED_CONFIGURATION = replace(
+    IGNORED_CONFIGURATION,
+    files={**IGNORED_CONFIGURATION.files, "splitbrain-ignored.txt": "local.conf\n"},
+    is_refused=False,
+)
+
+# The changed code matters only if a file exists that git ignores.
+OPTIONAL_FILE = Kind(
+    {
+        "server.py": server("server.py")
+        + "\n\nserve(@source@ if __import__('os').path.exists('.env') else 0)\n",
+        ".env": "",
+        "client.py": client('["@python@", "-S", "server.py", place.address]'),
+    },
+    UNUSED_PLUGIN,
+    PYTHON_TEST,
+    ignored="/.env",
+    places=SOURCE,
+    is_refused=True,
+)
+LISTED_OPTIONAL_FILE = replace(
+    OPTIONAL_FILE, files={**OPTIONAL_FILE.files, "splitbrain-ignored.txt": ".env\n"}, is_refused=False
+)
+
+# The changed code matters only if the build finds a commit.
+ASKS_GIT = replace(
+    OPTIONAL_FILE,
+    files={name: text for name, text in OPTIONAL_FILE.files.items() if name != ".env"},
+    build="! git rev-parse HEAD || touch .env",
+    is_refused=False,
 )
 
 # The project has a package where the gate stores its runs, and the change is not staged.
@@ -149,6 +181,10 @@ KINDS = {
     "compose-stale-context": COMPOSE_STALE_CONTEXT,
     "stale-bundle": STALE_BUNDLE,
     "ignored-configuration": IGNORED_CONFIGURATION,
+    "listed-configuration": LISTED_CONFIGURATION,
+    "optional-file": OPTIONAL_FILE,
+    "listed-optional-file": LISTED_OPTIONAL_FILE,
+    "asks-git": ASKS_GIT,
     "store-package": STORE_PACKAGE,
     "npm-start": NPM_START,
     "development-tool": DEVELOPMENT_TOOL,

@@ -156,7 +156,8 @@ def test_a_template_keeps_only_the_constant_words(line: bytes) -> None:
 def test_the_call_numbers_are_those_of_the_kernel(machine: str, header: str) -> None:
     if not (path := Path("/usr/include", header)).exists():
         pytest.skip(f"{path} is missing")
-    rows = (line.split() for line in path.read_text().replace("__NR3264_", "__NR_").splitlines())
+    text = path.read_text().replace("__NR3264_fstatat", "__NR_newfstatat").replace("__NR3264_", "__NR_")
+    rows = (line.split() for line in text.splitlines())
     defined = {(row[1], int(row[2])) for row in rows if len(row) == 3 and row[2].isdigit()}
     own = {(f"__NR_{call[0]}", number) for number, call in intercept.calls_of(machine, locks=True).items()}
     own |= {(f"__NR_{name}", number) for number, name in intercept.cache_calls_of(machine).items()}

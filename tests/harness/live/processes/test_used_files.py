@@ -130,7 +130,9 @@ def test_odd_paths_do_not_raise(tmp_path: Path) -> None:
     names = (odd, "pipe", "loop", "gone", "a\0b", "x" * 5000, ".", "/proc/self/exe", intercept.__file__)
     footprint.add_process("").paths.update(str(tmp_path / name) for name in names)
     footprint.write()
-    assert read_used(tmp_path / "run") == {"n0": [Used(files={str(odd): sha256().hexdigest()})]}
+    [used] = read_used(tmp_path / "run")["n0"]
+    assert (used.files, used.directories) == ({str(odd): sha256().hexdigest()}, [str(tmp_path)])
+    assert str(tmp_path / "gone") in used.missing
 
 
 def test_runs_without_a_readable_record_have_none(tmp_path: Path) -> None:

@@ -1,0 +1,94 @@
+"""Observes which files a user's protocol reads.
+
+Both versions make some short runs with faults, in a new process, because this one has already imported the protocol.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from harness.errors import UsageError
+from harness.executing.jobs import DiedError
+from harness.executing.worker_pool import RunProcess
+from harness.gating.real.executing.client_files import is_called_by_harness, observed
+from harness.gating.simulated.failures.repetitions import ERROR, in_version, observe
+from harness.gating.versions.change import Change, loaded_module_files
+from harness.gating.versions.changed_code_in_base import reject_copies
+from harness.gating.versions.changed_files import ChangedFiles
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.planning import versions
+from harness.planning.spec import RunSpec
+
+RUNS, CPU_S = 30, 2.0
+"""Each version makes this many runs, unless they take longer than this."""
+
+
+def changed_and_read(change: Change, spec: RunSpec) -> set[Path]:
+    """Return the changed or deleted files that a run of either version asks for. Raises UsageError.
+
+    If the working tree cannot complete its runs, that is all of them. Modules that are loaded here are left out.
+    """
+    source = versions.source_of(spec)
+    changed = {change.root / name for name in ChangedFiles(change, ()).changed} - {
+        source,
+        *loaded_module_files(),
+    }
+    repository = versions.root_of(source)
+    if not changed or not repository.is_relative_to(change.root):
+        return set()
+    process = RunProcess()
+    try:
+        read = process.call(partial(_read_by_runs, spec), str(change.old(repository)))
+    except DiedError:
+        read = None
+    finally:
+        process.interrupt()
+        process.end()
+    if read is None:
+        return changed
+    reject_copies(change, {file for file in changed if file.resolve() not in read}, read)
+    return {file for file in changed if {file.resolve(), change.old(file).resolve()} & read}
+
+
+def _read_by_runs(spec: RunSpec, base: str) -> set[Path] | None:
+    """In a worker, return the files that both versions import, open or look for. Return None after an error."""
+    looked_for: set[Path] = set()
+    for name in ("stat", "lstat", "access"):  # Python has no audit event for these.
+        setattr(os, name, _noting(getattr(os, name), looked_for))
+
+    def run_both() -> bool:
+        with suppress(UsageError):  # The base may lack the protocol.
+            _completes_runs(in_version(spec, base))
+        with suppress(UsageError):
+            return _completes_runs(spec)
+        return False
+
+    is_complete, opened = observed((), run_both)
+    return {file.resolve() for file in list(looked_for)} | opened if is_complete else None
+
+
+def _noting(ask: Callable[..., Any], paths: set[Path]) -> Callable[..., Any]:
+    def noted(path: Any, *arguments: Any, **keywords: Any) -> Any:
+        if not isinstance(path, int) and not is_called_by_harness():
+            paths.add(Path(os.fsdecode(path)))
+        return ask(path, *arguments, **keywords)
+
+    return noted
+
+
+def _completes_runs(spec: RunSpec) -> bool:
+    space = prepare(spec).space
+    until = time.process_time() + CPU_S
+    for seed in range(RUNS):
+        if ERROR in observe(short_run(space, seed)).failures:
+            return False
+        if time.process_time() > until:
+            break
+    return True
