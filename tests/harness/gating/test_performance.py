@@ -94,11 +94,25 @@ def test_costs_are_measured_with_a_setting_that_the_base_lacks(ask, is_on) -> No
     assert found.verdict == ("invalid" if is_on else "valid")
 
 
-@pytest.mark.parametrize(("bug", "is_disturbed"), [(None, False), ("no-pre-vote", True)])
-def test_a_node_that_reaches_only_the_leader_may_unseat_it(bug, is_disturbed) -> None:
+PREFERS_N0 = """
+        if self.id != "n0" and self._can_take_over("n0") and self._may_read() and not self.hand_over.successor:
+            self.hand_over.begin("n0", self.now_ns + self._timeout_ns)
+            self._send_take_over()
+"""
+
+
+@pytest.mark.nightly
+def test_a_preferred_leader_that_reaches_only_the_leader_causes_elections(tmp_path) -> None:
+    shutil.copytree(ROOT / "nodes", tmp_path / "nodes", ignore=shutil.ignore_patterns("__pycache__", "*.so"))
+    core, tick = tmp_path / "nodes/raft/core.py", "self.hand_over.expire(self.now_ns)"
+    core.write_text(core.read_text().replace(f"{tick}\n", tick + PREFERS_N0))
     [setup] = (one for one in setups_of("raft", str(ROOT)) if one.scenario == "partial partition")
-    found = measure(replace(setup.spec, seed=1, bug=bug), setup.scenario)
-    assert (found.values["leader_changes", "during a partial partition"] > 0) == is_disturbed
+    key = "leader_changes", "during a partial partition"
+    usual, preferring = (
+        measure(replace(setup.spec, seed=1, version=version), setup.scenario).values[key]
+        for version in (None, str(tmp_path))
+    )
+    assert usual == 0 < preferring
 
 
 def test_no_time_is_no_pass(ask) -> None:

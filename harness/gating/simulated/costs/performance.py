@@ -358,7 +358,7 @@ def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, 
     long_pairs = [pair for trial in long for pair in trial.pairs.values()]
 
     pairs = count(len(short_pairs) + len(long_pairs), "pair")
-    text = f"Compared {count(len(ranking), 'metric')} in {pairs} of simulated runs"
+    text = f"Compared {count(len(_table(ranking)) - 1, 'metric')} in {pairs} of simulated runs"
     workloads = sorted({trial.setup.spec.workload for trial in trials if trial.pairs})
     if workloads:
         text += f" of {listing(workloads, len(workloads))}"
