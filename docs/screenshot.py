@@ -25,7 +25,7 @@ GATE_SIZE, FAILURE_SIZE = "1100,610", "1280,800"
 RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,860"
 ONLY_STEPS = "#tab=steps&split=0"
-RUN_SIZE, CAMPAIGN_SIZE = "1280,860", "1100,568"
+RUN_SIZE, CAMPAIGN_SIZE = "1280,860", "1100,680"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (

@@ -16,7 +16,7 @@ from typing import Literal, NamedTuple
 import msgspec
 import numpy as np
 
-from harness.campaigns.results.counts import anomaly_title, has_keys, runs_by_anomaly
+from harness.campaigns.results.counts import anomaly_titles, has_keys, runs_by_anomaly
 from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted, fisher
@@ -187,11 +187,12 @@ def _by_anomaly(matched: Sequence[_Block]) -> list[Answer]:
     }
     runs = len(sides[0]), len(sides[1])
     answers = []
+    titles = anomaly_titles(after)
     for sign, failed in sorted(after.items()):
         first, second = len(before.get(sign, ())), len(failed)
         if second / runs[1] <= first / runs[0]:
             continue
-        title = anomaly_title(sign, failed)
+        title = titles[sign]
         example = min(failed, key=lambda entry: (entry.sign != sign, not entry.kept))
         answer = Answer(
             name=f"invalid:{sign}",

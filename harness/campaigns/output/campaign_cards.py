@@ -130,7 +130,7 @@ def outcome(state: State) -> tuple[str, str]:
     word = "Interrupted" if state.is_interrupted else conclusion.word.capitalize()
     if state.state == "running":
         return word if state.is_interrupted else "Still running", f"{failures or 'no failure'} so far"
-    if conclusion.code == OK and state.tally.valid == state.tally.runs and not failures:
+    if conclusion.code == OK and not (failures or state.hunts or state.tally.expected):
         return word, f"no failure in {count(state.tally.runs, 'run')}"
     if conclusion.code == OK and failures:
         return word, failures

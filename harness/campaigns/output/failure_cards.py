@@ -123,7 +123,7 @@ def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
     faults = list(shown.faults) if shown and failure.description else None
     if not has_faults or faults == []:
         return FailureEvidence(sentence, _in_words([[]]), smallest, [[]])
-    replayed = None if secondary else _needed_in_replays(case)
+    replayed = None if secondary else _needed_in_replays(case, faults)
     if replayed is not None:
         return FailureEvidence(sentence, f"{_in_words([replayed])} (from replays)", smallest, [replayed])
     if faults and case.is_smallest:
@@ -132,15 +132,24 @@ def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
     return FailureEvidence(sentence, UNKNOWN_NEEDS + had, smallest)
 
 
-def _needed_in_replays(case: Case) -> list[str] | None:
-    """Return the types of faults that a run's replays could not do without; None unless each type was tried."""
+def _needed_in_replays(case: Case, had: list[str] | None) -> list[str] | None:
+    """Return the types of faults that a run's replays could not do without; None unless each type was tried.
+
+    Replays name a fault by its family, so the types that the run ``had`` are more exact if they are known.
+    """
     experiments = case.experiments
     if experiments is None or not experiments.replays:
         return None
     if STEPPED in experiments.remaining or not all(map(experiments.without, experiments.remaining)):
         return None
-    names = (OF_STEP_FAULTS.get(name.removeprefix("step:"), name) for name in experiments.remaining)
-    return list(dict.fromkeys(names))
+    if had is not None and experiments.remaining == experiments.types:
+        return had
+    if (
+        had is None
+    ):  # An earlier release does not say whether a precisely timed crash was a kill or a power loss.
+        return experiments.remaining
+    names = sorted({OF_STEP_FAULTS.get(name.removeprefix("step:"), name) for name in experiments.remaining})
+    return names if _families(names) <= _families(had) else None
 
 
 def _in_words(needs: Sequence[Sequence[str]]) -> str:

@@ -24,7 +24,7 @@ from harness.campaigns.output.failure_cards import url
 from harness.campaigns.output.fault_table import FaultTable, default_table, fault_table
 from harness.campaigns.output.markdown_summary import SUMMARY_FILE, summary
 from harness.campaigns.results import campaign_limitations
-from harness.campaigns.results.counts import anomaly_title, has_keys, run_counts, runs_by_anomaly
+from harness.campaigns.results.counts import anomaly_titles, has_keys, run_counts, runs_by_anomaly
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.diagnosis import prose
 from harness.errors import UsageError
@@ -220,7 +220,7 @@ def _anomaly_rows(state: State) -> list[tuple[str, int]]:
     """Count the runs of each anomaly as ``compare`` does. A hunt has stored too few of its short runs for that."""
     runs = [] if state.short else [run for run in state.runs if run.expect == "valid"]
     by_anomaly = runs_by_anomaly(runs, by_key=has_keys(runs))
-    rows = [(anomaly_title(name, own), len(own)) for name, own in by_anomaly.items()]
+    rows = [(title, len(by_anomaly[name])) for name, title in anomaly_titles(by_anomaly).items()]
     return sorted(rows, key=lambda row: -row[1])
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns
 from harness.diagnosis.identity import Identity, title_of
@@ -44,7 +44,14 @@ def _keys(failures: Sequence[Identity]) -> Iterable[str]:
         yield from (failure.key,) if failure.has_cause or failure.cause else failure.anomalies
 
 
-def anomaly_title(name: str, runs: Sequence[Entry]) -> str:
-    """Describe one of the results of ``runs_by_anomaly`` in words."""
-    titles = Counter(failure.title for run in runs for failure in run.failures if failure.key == name)
-    return titles.most_common(1)[0][0] if titles else title_of(name, name)
+def anomaly_titles(by_anomaly: Mapping[str, Sequence[Entry]]) -> dict[str, str]:
+    """Describe each result of ``runs_by_anomaly`` in words. Anomalies that share a title get their types too."""
+    titles = {}
+    for name, runs in by_anomaly.items():
+        own = (failure.title for run in runs for failure in run.failures if failure.key == name)
+        titles[name] = next(own, None) or title_of(name, name)
+    uses = Counter(titles.values())
+    return {
+        name: f"{title} ({name.rpartition(':')[2].replace('-', ' ')})" if uses[title] > 1 else title
+        for name, title in titles.items()
+    }

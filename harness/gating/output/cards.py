@@ -41,7 +41,10 @@ def failure_cards(decision: Decision, pages: Path) -> list[Shown]:
 def count_in_words(cards: list[Shown]) -> str:
     """Count the failures by their states, as in ``3 failures: 1 new, 2 accepted``."""
     states = Counter(shown.card.state for shown in cards)
-    return f"{count(len(cards), 'failure')}: {', '.join(f'{number} {state}' for state, number in states.items())}"
+    if set(states) in ({"new"}, {"accepted"}, {"undecided"}):
+        return count(len(cards), f"{cards[0].card.state} failure")
+    by_state = ", ".join(f"{number} {state}" for state, number in states.items())
+    return f"{count(len(cards), 'failure')}: {by_state}"
 
 
 def _card(decision: Decision, section: Section, finding: Finding, pages: Path) -> Card:
@@ -58,7 +61,7 @@ def _card(decision: Decision, section: Section, finding: Finding, pages: Path) -
         tone=_tone(finding),
         count=finding.seen,
         headline=finding.symptom,
-        note=" ".join(filter(None, (summary.heading(replace(finding, symptom="")), finding.proof))),
+        note=_note(finding),
         needs=found.needs,
         link=url(found.smallest / "report.html", pages) or url(run / "report.html", pages),
         further_links=[
@@ -70,6 +73,13 @@ def _card(decision: Decision, section: Section, finding: Finding, pages: Path) -
             *_ways_to_accept(section, finding, found.smallest, pages),
         ],
     )
+
+
+def _note(finding: Finding) -> str:
+    """Say why the change is blamed, or why it is not. The title has said which failure it is."""
+    if finding.stops and finding.title and finding.proof:
+        return finding.proof
+    return f"{summary.heading(replace(finding, symptom=''))} {finding.proof}".strip()
 
 
 def _tone(finding: Finding) -> str:
