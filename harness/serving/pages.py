@@ -95,7 +95,7 @@ class Site:
 
     def failure_page(self, failure: Failure) -> str:
         record = failure.record
-        rows = [row for row in self.view.runs if record.id in row.failures]
+        rows = [row for row in self.view.runs if row.shows(record)]
         self.top = "../"
         return self._render(
             "failure",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import string
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -20,6 +21,7 @@ from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signatures
 from harness.executing.entries.journal_entry import BRIEF_MAX, Entry
 from harness.executing.entries.verdict_counts import LABELS, RunTally, Standing
+from harness.failures.record import Record
 from harness.planning.traits import traits_of
 from harness.storage.json_file import read_json
 from harness.storage.run_ids import id_in_store
@@ -28,7 +30,7 @@ from splitbrain_io import strict_yaml
 
 UNFINISHED: Final = "unfinished"
 
-_WORD = re.compile(r"[^\W_]+")
+_TO_SPACES = str.maketrans(dict.fromkeys(string.punctuation + string.whitespace, " "))
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
 _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed")
 
@@ -55,6 +57,8 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     seed: int | None = None
     failures: tuple[str, ...] = ()
     """the ids of its failures"""
+    keys: tuple[str, ...] = ()
+    """the keys of those that have no id, because an earlier release has stored them"""
     meaning: str = ""
     why: str = ""
     text: str = ""
@@ -67,13 +71,16 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     def where(self) -> str:
         return traits_of(self.env).where
 
+    def shows(self, record: Record) -> bool:
+        return record.id in self.failures or (record.key in self.keys and record.system == self.system)
+
     def with_failure(self, failure: str, title: str) -> Row:
         return replace(self, failures=(*self.failures, failure), text=self.text + words(f"{failure} {title}"))
 
 
 def words(text: str) -> str:
     """Return a text as it is searched: in lower case, with a space before each word and no punctuation."""
-    return " " + " ".join(_WORD.findall(text.casefold()))
+    return " " + text.casefold().translate(_TO_SPACES).strip()
 
 
 def of_entry(entry: Entry, campaign: str, when: str) -> Row:
@@ -90,6 +97,7 @@ def of_entry(entry: Entry, campaign: str, when: str) -> Row:
         env=entry.env,
         seed=entry.seed,
         failures=tuple(failure.id for failure in entry.failures if failure.id),
+        keys=tuple(failure.key for failure in entry.failures if not failure.id),
         meaning=entry.meaning or (declared.of_signature(entry.sign).meaning if entry.sign else ""),
         why=entry.brief,
     )
