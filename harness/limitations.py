@@ -28,7 +28,6 @@ class Effect(StrEnum):
     """a gate says "Not tested" in place of "Passed", unless another system has run the change"""
     INCONCLUSIVE = "inconclusive"
     """there is no pass"""
-    WEAK = INCONCLUSIVE
 
 
 class Kind(StrEnum):
