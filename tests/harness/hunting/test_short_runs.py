@@ -126,7 +126,7 @@ def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, 
     assert len(list((newest("hunt-mine") / "runs").iterdir())) == 1 + len(kept)
     assert called.out.count("invalid short:") == 1
     assert f"  {failures} invalid: invariants:invariant-violated\n" in called.out
-    assert f"in {failures} runs" in (newest("hunt-mine") / "report.html").read_text()
+    assert f">{failures} of " in (newest("hunt-mine") / "report.html").read_text()
     first = newest("hunt-mine") / kept[0]["folder"]
     assert (
         call("replay", str(first)).out.count("\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n") == 1
