@@ -144,7 +144,7 @@ def main() -> int:
     )
     parser.add_argument("patterns", nargs="*", help="regular expressions for the names of rows")
     parser.add_argument("--bin", type=Path, default=Path(sys.executable).parent, help="the installation")
-    parser.add_argument("--limit", type=int, default=30, help="CPU seconds for a process (default 30)")
+    parser.add_argument("--limit", type=int, default=120, help="CPU seconds for a process (default 120)")
     parser.add_argument("--scale", type=int, default=1, help="multiply the usual sizes by this")
     parser.add_argument(
         "--keep", type=Path, help="keep the inputs and outputs in a new directory in this one"
