@@ -43,7 +43,6 @@ from harness.gating.results.decision import (
     SLOWER,
     STATEMENTS,
     Section,
-    agree_on_budget,
 )
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.costs import performance
@@ -202,7 +201,6 @@ class ChangeGate:
             self._add(Section("", CHECKED, edited))
         for subject in subjects:
             self._ask_on_real_clusters(subject)
-        agree_on_budget(self._sections)
         return self._sections
 
     def _check_base_is_isolated(self, protocol: AffectedProtocol) -> None:

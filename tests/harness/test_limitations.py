@@ -14,7 +14,7 @@ from harness.diagnosis import run_limitations
 from harness.executing.entries.workload_totals import CheckedScope
 from harness.gating.answers import Answer
 from harness.gating.output import reports, summary, terminal
-from harness.gating.results.decision import EXERCISED, SLOWER, Decision, Section, agree_on_budget
+from harness.gating.results.decision import EXERCISED, SLOWER, Decision, Section
 from harness.limitations import FORMER_KINDS, MORE_TIME, RULES, Effect, Kind, Limitation
 from splitbrain_loader.names import ROOT
 from tests.harness.campaigns.entries import entry
@@ -38,7 +38,6 @@ def decided(*limitations: Limitation, is_strict: bool = False) -> Decision:
         Section("kv", question, Answer(summary="Checked.", limitations=[one]))
         for question, one in zip((EXERCISED, SLOWER), limitations, strict=False)
     ]
-    agree_on_budget(sections)
     return Decision(
         ref="main",
         base="a",
@@ -109,7 +108,7 @@ def test_the_suggested_command_follows_the_kind(kind):
 
 
 @pytest.mark.parametrize("own_estimate", [None, 3])
-def test_the_advice_and_the_command_name_one_budget(tmp_path, own_estimate):
+def test_the_command_has_the_largest_budget_that_is_needed(tmp_path, own_estimate):
     decision = decided(
         Limitation(Kind.TOO_FEW_RUNS, "too few pairs", MORE_TIME, minutes=own_estimate),
         Limitation(Kind.TOO_FEW_RUNS, "no pause", MORE_TIME, minutes=16),
@@ -117,7 +116,6 @@ def test_the_advice_and_the_command_name_one_budget(tmp_path, own_estimate):
     assert printed(decision).endswith("--minutes=16")
     for text in (reports.markdown(decision), reports.html(decision, tmp_path)):
         assert "--minutes=16" in text
-        assert "about 3" not in text
 
 
 @pytest.mark.parametrize("effect", [Effect.INCONCLUSIVE, Effect.WARNING, Effect.NOTE])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
@@ -88,20 +87,6 @@ class Section(msgspec.Struct):
         if any(finding.accepted for finding in answer.findings):
             return "accepted"
         return "passed"
-
-
-def agree_on_budget(sections: Sequence[Section]) -> None:
-    """Make all limitations that recommend a value for ``--minutes`` recommend the largest of those values.
-
-    The one flag sets the budget of all questions, so a smaller value would not be enough.
-    """
-    limitations = [limitation for section in sections for limitation in section.answer.limitations]
-    largest = max((limitation.minutes for limitation in limitations if limitation.minutes), default=0)
-    for section in sections:
-        section.answer.limitations = [
-            msgspec.structs.replace(limitation, minutes=largest) if limitation.minutes else limitation
-            for limitation in section.answer.limitations
-        ]
 
 
 class Decision(msgspec.Struct, kw_only=True):

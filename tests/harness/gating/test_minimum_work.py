@@ -20,6 +20,7 @@ def below_minimum_work(choices: Choices) -> list[Limitation]:
         _fault_types=lambda: ["kill", "pause"],
         _untried_fault_types=lambda: ["pause"],
         _valid_runs=5,
+        _runs_that_tested_faults=5,
         hunted_s=60.0,
     )
     return list(RealHunt._below_minimum_work(hunt))

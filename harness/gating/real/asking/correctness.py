@@ -167,10 +167,8 @@ class RealHunt(ChangeHunt):
         )
         if bench.is_rejected:
             skipped.add_early_end(answer)
+        if bench.is_rejected or not bench.has_failed:
             answer.limitations += islice(self._doubts(), 1)
-        elif not bench.has_failed:
-            answer.limitations += islice(self._doubts(), 1)
-            answer.limitations += self._below_minimum_work()
             answer.limitations += warnings_of(state.runs, state.tried)
         answer.limitations += self._limitations
 
@@ -197,6 +195,9 @@ class RealHunt(ChangeHunt):
     def _below_minimum_work(self) -> Iterator[Limitation]:
         """Yield a limitation for each part of the minimum work that the hunt has not done."""
         minimum_work = self._bench.subject.minimum_work
+        if (tested := self._runs_that_tested_faults) < RUNS_MIN:
+            subject = f"{count(tested, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+            yield minimum_work.shortfall(subject, tested / RUNS_MIN, self.hunted_s)
         if untried := self._untried_fault_types():
             share_done = 1 - len(untried) / len(self._fault_types())
             runs = (
@@ -209,7 +210,10 @@ class RealHunt(ChangeHunt):
         yield from minimum_work.lack_of_runs(self._valid_runs, self.hunted_s)
 
     def _doubts(self) -> Iterator[Limitation]:
-        """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure."""
+        """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure.
+
+        The first suffices. Of those on missing work, it is the one that needs the largest budget.
+        """
         state = self.runner.state
         for entry in state.runs:
             could_not_run = entry.failed or entry.refused
@@ -223,10 +227,7 @@ class RealHunt(ChangeHunt):
         if len(reasons_for_no_verdict) > len(self.runs) / 2:
             example = reasons_for_no_verdict[0]
             yield Limitation(Kind.NO_VERDICT, f"most runs had no verdict, such as: {example}")
-        tested = self._runs_that_tested_faults
-        if tested < RUNS_MIN:
-            subject = f"{count(tested, 'run')} tested faults, and a pass needs {RUNS_MIN}"
-            yield self._bench.subject.minimum_work.shortfall(subject, tested / RUNS_MIN, self.hunted_s)
+        yield from sorted(self._below_minimum_work(), key=lambda lack: lack.minutes or 0, reverse=True)
         if not self._valid_runs:
             yield Limitation(Kind.NO_VERDICT, "no run was valid in the search for failures")
 
