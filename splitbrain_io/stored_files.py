@@ -12,6 +12,7 @@ STAMP = re.compile(r"\d{8}T\d{6}Z-\d+(\.\d+)?")
 """the name of a run's, a campaign's or a gate's directory"""
 MARKER = ".splitbrain-store"
 """the file that makes a directory a store"""
+FINGERPRINTS_FILE = ".fingerprints"
 RECORDS = ("run.yaml", "campaign.json", "change.txt")
 """such a directory has one of these"""
 NODE_DATA = ("node-data.json", "node-data.tar")
@@ -31,6 +32,8 @@ CRASH_FILE = re.compile(rf"crash-{STAMP.pattern}\.txt")
 def is_stored(file: Path) -> bool:
     """Return whether a file belongs to a run, a campaign, a gate, a checkup, a cluster or a known failure."""
     if file.name == MARKER or (file.name == "latest" and _names_a_run(file)):
+        return True
+    if file.name == FINGERPRINTS_FILE and os.path.lexists(file.with_name(MARKER)):
         return True
     if file.name in NODE_DATA and any(map(_is_record, _directories_of_store(file.parent))):
         return True

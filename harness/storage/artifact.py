@@ -18,7 +18,7 @@ import msgspec
 import yaml
 
 from harness.errors import UsageError
-from harness.storage.fingerprints import FINGERPRINTS_FILE, Fingerprints
+from harness.storage.fingerprints import Fingerprints
 from harness.storage.gate_sources import SOURCES_FILE, File, Sources, blob_id, read_sources
 from harness.storage.local_secrets import local_secrets
 from harness.storage.marker import foreign_entry, marked_root
@@ -26,6 +26,7 @@ from harness.storage.publishing import NOT_TEXT, Publisher, is_scannable, scanna
 from harness.storage.redaction import Redactor, is_private_file
 from harness.storage.store import DEFAULT_STORE, DROPPED, RUN_FILE, file_sha256
 from harness.storage.supplied_secrets import REDACTED_FILE, Redacted
+from splitbrain_io.stored_files import FINGERPRINTS_FILE
 
 REJECTED_NAME = re.compile(r'^\.|[":<>|*?\r\n]')
 """hidden files, and the names that GitHub rejects"""

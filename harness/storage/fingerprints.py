@@ -17,8 +17,8 @@ from urllib.parse import quote
 import msgspec
 
 from harness.storage.marker import marked_root
+from splitbrain_io.stored_files import FINGERPRINTS_FILE
 
-FINGERPRINTS_FILE = ".fingerprints"
 START = 2
 
 

@@ -16,7 +16,8 @@ from harness.storage.used_files import Used, write_used
 ROOT = Path(__file__).resolve().parents[3]
 HELPERS = tuple(f"{ROOT / name}/" for name in PACKAGES if name not in ("nodes", "fleet"))
 """Splitbrain's packages, except those that contain systems under test"""
-VIRTUAL = ("/proc/", "/sys/", "/dev/")
+VIRTUAL = re.compile(r"/(proc|sys|dev(?!/shm/[^/]+/))/")
+"""A directory in /dev/shm may hold a project or the cache, whereas a file directly in it is shared memory."""
 BYTECODE = re.compile(r"(?:/__pycache__)?/([^/.]+)\.[^/]+\.pyc\Z")
 
 
@@ -72,13 +73,13 @@ class Footprint:
 
     def _resolved(self, paths: Iterable[str]) -> Iterator[str]:
         """Yield the real paths of the files that belong in the record."""
-        left_out = (*VIRTUAL, *HELPERS, f"{os.path.realpath(self._folder.parent.parent)}/")
+        left_out = (*HELPERS, f"{os.path.realpath(self._folder.parent.parent)}/")
         for path in paths:
-            if os.path.normpath(path).startswith(VIRTUAL):  # here, /proc/self would be the harness
+            if VIRTUAL.match(os.path.normpath(path)):  # here, /proc/self would be the harness
                 continue
             with suppress(OSError, ValueError):
                 real = os.path.realpath(_source_of(path), strict=True)
-                if not real.startswith(left_out) and real not in self.helpers:
+                if not (VIRTUAL.match(real) or real.startswith(left_out) or real in self.helpers):
                     yield real
 
 

@@ -183,7 +183,7 @@ def _attempt(job: Job, result: Entry | JobError) -> ObservedRun:
     """Read what a run has shown. One that was cut off has still left its logs and its trace."""
     directory = Path(job.folder)
     symptoms: dict[str, str] = {}
-    for kind, complaint in chain(_rejections(directory), _exits(directory)):
+    for kind, complaint in chain(_rejections(directory, job.spec), _exits(directory)):
         if not classify(complaint) & TRANSIENT:
             symptoms.setdefault(kind, one_line(complaint))
     if symptoms:
@@ -205,10 +205,13 @@ def _attempt(job: Job, result: Entry | JobError) -> ObservedRun:
     return ObservedRun(job.spec, directory, unknown=doubt)
 
 
-def _rejections(directory: Path) -> Iterator[tuple[str, str]]:
+def _rejections(directory: Path, spec: RunSpec) -> Iterator[tuple[str, str]]:
+    """Yield the nodes' complaints. Every run has the change's client, so rejecting it is no failure of the base."""
+    is_base_alone = spec.version == spec.upgrade_from
+    rejections = REJECTIONS if is_base_alone else {*REJECTIONS, "client_refused"}
     for log in sorted(directory.glob("nodes/*/stderr.log")):
         for line in _json_lines(log):
-            if line.get("event") in REJECTIONS:
+            if line.get("event") in rejections:
                 yield LINKS, f"{log.parent.name} logged {line['event']}: {line.get('reason', 'no reason')}"
 
 

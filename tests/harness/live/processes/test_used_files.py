@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness.live.faults import intercept
-from harness.live.members.footprint import ROOT, Footprint
+from harness.live.members.footprint import ROOT, VIRTUAL, Footprint
 from harness.storage.used_files import Used, read_images, read_used
 from tests.command_line import Call
 
@@ -117,6 +117,14 @@ def test_each_version_has_its_own_entry(call: Call) -> None:
         "old": {"old/start.sh"},
         "new": {"start.sh"},
     }
+
+
+@pytest.mark.parametrize(
+    ("path", "is_left_out"),
+    [("/dev/shm/project/server.py", False), ("/dev/shm/segment", True), ("/dev/fd/3", True)],
+)
+def test_a_project_in_shared_memory_is_no_device(path: str, is_left_out: bool) -> None:
+    assert bool(VIRTUAL.match(path)) == is_left_out
 
 
 def test_odd_paths_do_not_raise(tmp_path: Path) -> None:
