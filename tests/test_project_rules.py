@@ -138,7 +138,7 @@ BANS: dict[str, tuple[str, ...]] = {
     "subprocess.Popen": (
         "harness/live",
         "harness/executing/worker_pool.py",
-        "harness/gating/versions/builds.py",
+        "harness/planning/build_command.py",
         "harness/systems/mcp_host.py",
         "harness/vm",
         "nodes/daemon.py",

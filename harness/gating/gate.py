@@ -31,6 +31,7 @@ from harness.gating.budget import (
     Budget,
 )
 from harness.gating.known_failures import BaseHistory
+from harness.gating.read_files import changed_and_read
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results import skipped
@@ -57,7 +58,6 @@ from harness.gating.versions import acceptance, changed_code_in_base, settings
 from harness.gating.versions.change import HOST, Change, is_splitbrain_file
 from harness.gating.versions.dask_versions import Remote
 from harness.gating.versions.edits import Edit
-from harness.gating.versions.read_files import changed_and_read
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test

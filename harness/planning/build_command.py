@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError, one_line
 from splitbrain_io.console import say
-lazy from harness.live.reaper import watched
 
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 """This variable tells the build command how to tag an image."""
@@ -29,8 +30,23 @@ def variables_of(command: str) -> dict[str, str]:
     return {name: os.environ[name] for name in names}
 
 
-def run_build(command: str, log: Path, error: str, **options: Any) -> None:
-    """Run a shell command with these ``options`` of ``Popen``, and write its output to the ``log``.
+@contextmanager
+def _started(command: list[str], **options: Any) -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def run_build(
+    command: str,
+    log: Path,
+    error: str,
+    start: Callable[..., AbstractContextManager[subprocess.Popen[bytes]]] = _started,
+    **options: Any,
+) -> None:
+    """Let ``start`` run a shell command with these ``options`` of ``Popen``, and write its output to the ``log``.
 
     If it fails, print the end of that, and raise UsageError with the text ``error``, which has ``{problem}`` in it.
     """
@@ -38,7 +54,7 @@ def run_build(command: str, log: Path, error: str, **options: Any) -> None:
     try:
         with (
             log.open("wb") as output,
-            watched(["/bin/sh", "-c", command], stdout=output, stderr=output, **options) as shell,
+            start(["/bin/sh", "-c", command], stdout=output, stderr=output, **options) as shell,
         ):
             if not shell.wait(BUILD_S):
                 return

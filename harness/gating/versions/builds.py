@@ -22,6 +22,7 @@ from harness.errors import UsageError, one_line
 from harness.gating.versions import copy_repositories
 from harness.live.containers import engine
 from harness.live.containers.base import image_contents, image_id
+from harness.live.reaper import watched
 from harness.live.third_party.versions import BUILD_FILE
 from harness.planning import cache
 from harness.planning.build_command import IMAGE_VARIABLE, run_build, variables_of
@@ -131,7 +132,7 @@ class Builder:
         variables = without_repository(os.environ)
         variables |= {IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
         error = f"{self.role}: --build: {{problem}} for {name}"
-        run_build(self.command, tree.with_suffix(".log"), error, cwd=tree / inside, env=variables)
+        run_build(self.command, tree.with_suffix(".log"), error, watched, cwd=tree / inside, env=variables)
         period = [began, time.time()]
         read = [path for path in sources if _was_read(tree / path)]
         products = [path for path, file in files_below(tree).items() if digest(file) != sources.get(path)]

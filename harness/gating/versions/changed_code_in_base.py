@@ -6,31 +6,10 @@ from collections.abc import Collection
 from pathlib import Path
 
 from harness.errors import UsageError
-from harness.gating.real.versions.file_comparison import DISTINCTIVE_BYTES, resembles, size
-from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change, is_splitbrain_file
+from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
 from harness.planning import checks, versions
 from harness.planning.reach import Reach
 from harness.planning.system_under_test import SystemUnderTest
-
-
-def reject_copies(change: Change, unread: Collection[Path], read: Collection[Path]) -> None:
-    """Raise UsageError if runs have ``read`` a copy of a changed file in its place, as after ``pip install .``."""
-    for file in sorted(unread):
-        namesakes = (path for path in read if path.name == file.name and not path.is_relative_to(change.tree))
-        for path in namesakes:
-            if path in change.sources or is_splitbrain_file(path):
-                continue
-            # Many packages have the same short ``__init__.py``.
-            is_telling = (
-                file.stem != "__init__"
-                or path.parent.name == file.parent.name
-                or size(path) >= DISTINCTIVE_BYTES
-            )
-            if is_telling and resembles(path, (change.old(file), file)):
-                raise UsageError(
-                    f"gate: both versions would use {path} in place of {file.relative_to(change.root)}; "
-                    "install this working tree with `pip install -e`, so that the base can load its own code"
-                )
 
 
 def reject_shared(change: Change, base: SystemUnderTest) -> None:

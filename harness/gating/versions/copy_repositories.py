@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import time
 from pathlib import Path
 
 from harness.planning.cache_access import PRIVATE
@@ -52,8 +51,9 @@ def add_for_build(copy: Path, original: Path, commit: str) -> None:
     if commit == NEW_HISTORY:
         author = ("-c", "user.name=Splitbrain", "-c", "user.email=splitbrain@localhost")
         git(copy, *WITHOUT_HOOKS, *author, "commit", "--allow-empty", "--no-gpg-sign", "--message=Copy")
-    ahead = time.time() + INDEX_AHEAD_S
-    os.utime(copy / ".git/index", (ahead, ahead))
+    index = copy / ".git/index"
+    ahead = index.stat().st_mtime + INDEX_AHEAD_S
+    os.utime(index, (ahead, ahead))
 
 
 def _initialize(copy: Path, *flags: str) -> None:

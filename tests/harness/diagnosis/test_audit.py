@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from harness.diagnosis.case import of_run
 from harness.gating.simulated.cause.mixtures import entry_files, mirror
-from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.mutation.survey import shuffled
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.simulating.execute_short_runs import batch
+from harness.planning.other_version import in_version
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.storage import run_reader

@@ -2,8 +2,8 @@
 
 import pytest
 
+from harness.gating.read_files import changed_and_read
 from harness.gating.versions.change import Change
-from harness.gating.versions.read_files import changed_and_read
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from tests.harness.gating import projects

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from harness.gating.simulated.cause.hunks import Hunk, SplitChange
 from harness.gating.simulated.cause.mixtures import Interference, MixtureRun, Mixtures, OutOfTimeError
 from harness.gating.simulated.cause.related_hunks import Group, groups, suppliers, with_new_logic
-from harness.gating.simulated.failures.repetitions import in_version
+from harness.planning.other_version import in_version
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

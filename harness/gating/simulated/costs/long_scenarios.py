@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from harness.comparing.metrics import METRICS, TOLERANCE
 from harness.gating.simulated.costs.leaks import Sizes, has_levelled_off, leaks
-from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.loaded_cluster import CLIENTS, StallError
 from harness.gating.simulated.measuring.memory import LIMITED, Holder, held
 from harness.gating.simulated.measuring.old_log import log_of
 from harness.gating.simulated.measuring.scenarios import GAP_NS, MeasuredCluster
 from harness.gating.simulated.measuring.setups import CostSetup, with_workload
 from harness.gating.simulated.measuring.work_counter import Work, WorkCounter
+from harness.planning.other_version import in_version
 from harness.planning.plan import is_valid, looked_up
 from harness.planning.run_options import CONFIG
 from harness.planning.spec import SECOND, RunSpec

@@ -47,7 +47,6 @@ from harness.gating.simulated.costs.resource_decision import LongTrial
 from harness.gating.simulated.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import stress_setups
-from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.responses import Response
 from harness.gating.simulated.measuring.scenarios import (
     NO_CATCH_UP,
@@ -60,6 +59,7 @@ from harness.gating.simulated.measuring.setups import setups
 from harness.gating.versions.acceptance import Acceptance
 from harness.gating.versions.edits import Edit
 from harness.limitations import Kind, Limitation
+from harness.planning.other_version import in_version
 from harness.planning.random_settings import drawn_settings
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import CONFIG

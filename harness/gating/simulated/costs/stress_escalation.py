@@ -14,7 +14,6 @@ from harness.gating.simulated.class_source_lookup import has_limit
 from harness.gating.simulated.costs.leaks import Sizes, gaining
 from harness.gating.simulated.costs.long_scenarios import LongRun, Pair, Usage
 from harness.gating.simulated.costs.resource_metrics import backlog_growth, leak
-from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.memory import OBJECT_BYTES, Holder
 from harness.gating.simulated.measuring.stress_faults import (
     BACKLOGS,
@@ -23,6 +22,7 @@ from harness.gating.simulated.measuring.stress_faults import (
     STRESS_FAULTS,
 )
 from harness.gating.simulated.measuring.work_counter import WorkCounter
+from harness.planning.other_version import in_version
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.sim import probes

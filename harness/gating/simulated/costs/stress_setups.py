@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from harness.gating.answers import Inquiry
 from harness.gating.simulated.costs.long_scenarios import BOUNDED, GROWING, LITTLE_DATA, SYNC_MS, TRIP_MS
 from harness.gating.simulated.costs.stress_escalation import REQUESTS
-from harness.gating.simulated.failures.repetitions import in_version
 from harness.gating.simulated.measuring.setups import CostSetup, served, with_workload
 from harness.gating.simulated.measuring.stress_faults import (
     BACKLOGS,
@@ -24,6 +23,7 @@ from harness.gating.simulated.measuring.stress_faults import (
     STRESS_FAULTS,
     Need,
 )
+from harness.planning.other_version import in_version
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.run_options import CONFIG
 from harness.planning.system_under_test import SystemUnderTest

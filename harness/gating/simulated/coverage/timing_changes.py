@@ -6,10 +6,10 @@ import time
 from contextlib import suppress
 
 from harness.executing.time_and_memory_limits import SpentError, within
-from harness.gating.simulated.failures.repetitions import in_version
 from harness.hunting.recipes.simulated.short_runs import short_run
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.simulating.execute_short_runs import LIMITS
+from harness.planning.other_version import in_version
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

@@ -27,7 +27,7 @@ from harness.gating.results.failed_runs import describe_anomaly
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.rounds import CHANGE, ObservedRun
 from harness.gating.simulated.cause import explanation
-from harness.gating.simulated.failures.repetitions import SimulatedBackend, in_version, signatures_of
+from harness.gating.simulated.failures.repetitions import SimulatedBackend, signatures_of
 from harness.gating.simulated.failures.settings_read_by_change import read_settings
 from harness.gating.versions.edits import Edit
 from harness.hunting.preparing.preparation import prepare
@@ -37,6 +37,7 @@ from harness.hunting.search_space.varied_settings import open_settings
 from harness.hunting.simulating.execute_short_runs import ABORTED
 from harness.inspecting.inspection import record_blame, record_steps
 from harness.limitations import Kind, Limitation
+from harness.planning.other_version import in_version
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report

@@ -7,21 +7,16 @@ round therefore runs the same schedule with another seed.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
-
-from msgspec.structs import replace
 
 from checkers.result import Result
 from harness.diagnosis.identity import Identity
-from harness.errors import UsageError, one_line
+from harness.errors import one_line
 from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.rounds import BASE, Backend, ObservedRun, Round
 from harness.hunting.simulating.execute_short_runs import LIMITS
+from harness.planning.other_version import in_version
 from harness.planning.plan import Plan, make_plan
-from harness.planning.run_options import NODE_CONFIG
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
-from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
 SHORT_RUN_ROUNDS, LONG_RUN_ROUNDS = 60, 15
@@ -46,23 +41,6 @@ class SimulatedBackend(Backend):
 
     def rounds_max(self, spec: RunSpec) -> int:
         return SHORT_RUN_ROUNDS if spec.short_ns else LONG_RUN_ROUNDS
-
-
-def in_version(spec: RunSpec, version: str) -> RunSpec:
-    """Return the same run for another version, without the settings that it does not know. Raises UsageError."""
-    converted = replace(spec, version=version)
-    system = under_test(converted).as_protocol
-    # If the settings cannot be converted, that version cannot execute the run, and so does not fail it.
-    with suppress(UsageError):
-        _bug, settings = old_settings(converted, system)
-        converted.options = {**converted.options, "config": settings}
-        settings_by_node = {}
-        for node in NODE_CONFIG.of(spec):
-            _bug, node_settings = old_settings(spec, system, node)
-            settings_by_node[node] = node_settings
-        if settings_by_node:
-            converted.options[NODE_CONFIG.name] = settings_by_node
-    return converted
 
 
 def execute(spec: RunSpec) -> tuple[Plan, Recording, list[Result]]:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.gating.simulated.failures.repetitions import in_version
+from harness.planning.other_version import in_version
 from harness.planning.plan import is_valid
 from harness.planning.promises import is_claimed
 from harness.planning.run_options import CONFIG

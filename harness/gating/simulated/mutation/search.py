@@ -18,11 +18,12 @@ from checkers.faults import PHASE
 from harness.diagnosis.severity import signatures
 from harness.errors import UsageError
 from harness.executing.time_and_memory_limits import SpentError, within
-from harness.gating.simulated.failures.repetitions import in_version, signatures_of
+from harness.gating.simulated.failures.repetitions import signatures_of
 from harness.hunting.recipes.rare_behaviours import Corpus, Kind, Origin
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.simulating.execute_short_runs import LIMITS, batch
 from harness.hunting.simulating.run_features import FeatureCollector
+from harness.planning.other_version import in_version
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

@@ -25,17 +25,12 @@ from harness.gating.answers import Inquiry
 from harness.gating.attribution import Attribution
 from harness.gating.known_failures import KnownFailures
 from harness.gating.rounds import BASE, CHANGE, UPGRADING, ObservedRun
-from harness.gating.simulated.failures.repetitions import (
-    ERROR,
-    SHORT_RUN_ROUNDS,
-    SimulatedBackend,
-    execute,
-    in_version,
-)
+from harness.gating.simulated.failures.repetitions import ERROR, SHORT_RUN_ROUNDS, SimulatedBackend, execute
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.recipe import upgrading
 from harness.hunting.recipes.simulated.short_runs import short_run
 from harness.hunting.search_space.space import SearchSpace, search_space
+from harness.planning.other_version import in_version
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import upgraded_from

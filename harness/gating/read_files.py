@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,13 +17,14 @@ from harness.errors import UsageError
 from harness.executing.jobs import DiedError
 from harness.executing.worker_pool import RunProcess
 from harness.gating.real.executing.client_files import is_called_by_harness, observed
-from harness.gating.simulated.failures.repetitions import ERROR, in_version, observe
-from harness.gating.versions.change import Change, loaded_module_files
-from harness.gating.versions.changed_code_in_base import reject_copies
+from harness.gating.real.versions.file_comparison import DISTINCTIVE_BYTES, resembles, size
+from harness.gating.simulated.failures.repetitions import ERROR, observe
+from harness.gating.versions.change import Change, is_splitbrain_file, loaded_module_files
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.simulated.short_runs import short_run
 from harness.planning import versions
+from harness.planning.other_version import in_version
 from harness.planning.spec import RunSpec
 
 RUNS, CPU_S = 30, 2.0
@@ -53,8 +54,28 @@ def changed_and_read(change: Change, spec: RunSpec) -> set[Path]:
         process.end()
     if read is None:
         return changed
-    reject_copies(change, {file for file in changed if file.resolve() not in read}, read)
+    _reject_copies(change, {file for file in changed if file.resolve() not in read}, read)
     return {file for file in changed if {file.resolve(), change.old(file).resolve()} & read}
+
+
+def _reject_copies(change: Change, unread: Collection[Path], read: Collection[Path]) -> None:
+    """Raise UsageError if runs have ``read`` a copy of a changed file in its place, as after ``pip install .``."""
+    for file in sorted(unread):
+        namesakes = (path for path in read if path.name == file.name and not path.is_relative_to(change.tree))
+        for path in namesakes:
+            if path in change.sources or is_splitbrain_file(path):
+                continue
+            # Many packages have the same short ``__init__.py``.
+            is_telling = (
+                file.stem != "__init__"
+                or path.parent.name == file.parent.name
+                or size(path) >= DISTINCTIVE_BYTES
+            )
+            if is_telling and resembles(path, (change.old(file), file)):
+                raise UsageError(
+                    f"gate: both versions would use {path} in place of {file.relative_to(change.root)}; "
+                    "install this working tree with `pip install -e`, so that the base can load its own code"
+                )
 
 
 def _read_by_runs(spec: RunSpec, base: str) -> set[Path] | None:
