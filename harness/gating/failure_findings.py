@@ -10,6 +10,7 @@ from harness.gating.results.failed_runs import SUBJECT, finding_of_run
 from harness.gating.rounds import BASE, CHANGE, MIXED
 from harness.gating.versions.changed_files import IGNORED_FILE
 from harness.limitations import Kind, Limitation
+from harness.storage.redaction import Redactor
 from splitbrain_io.english import count, listing
 
 ARM_NAMES = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
@@ -56,7 +57,8 @@ def finding_of(attribution: Attribution, case: FailureCase, text: str = "") -> F
         finding.accepted = record.because
     elif finding.failure and not failure.is_accepted:
         finding.may_be_old = is_unconfirmed or not is_new
-    finding.title, finding.seen = failure.title, _seen(attribution, case)
+    finding.title = Redactor([case.run.directory]).text(failure.title)  # It may quote a node's error.
+    finding.seen = _seen(attribution, case)
     finding.state = "accepted" if finding.accepted else _state(attribution, case)
     finding.needs, finding.faults = record.needs if record else None, [list(failure.faults)]
     finding.proof = _counts(attribution, case)

@@ -108,7 +108,8 @@ def _families(types: Iterable[str]) -> set[str]:
 def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
     shrunk = shrunk_directory(run, failure)
     smallest = run if read_shrunk(shrunk) is None else shrunk
-    case = of_run(run_reader.read(smallest))
+    stored = run_reader.read(smallest)
+    case = of_run(stored)
     failures = recorded_failures(smallest)
     shown = next((own for own in failures if own.includes(failure.key)), None)
     secondary = of_secondary_failure(case, shown.sign) if shown and shown != failures[0] else None
@@ -119,8 +120,8 @@ def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
         sentence = Redactor([smallest], public=case.nodes).text(sentence)
 
     has_faults = any(fault.start is not None for fault in found.faults)
-    # Earlier releases did not record which faults had begun, and left the description empty too.
-    faults = list(shown.faults) if shown and failure.description else None
+    # Earlier releases did not record which faults had begun.
+    faults = list(shown.faults) if shown and stored.summary.get("failures") else None
     if not has_faults or faults == []:
         return FailureEvidence(sentence, _in_words([[]]), smallest, [[]])
     replayed = None if secondary else _needed_in_replays(case, faults)

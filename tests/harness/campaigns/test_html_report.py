@@ -9,10 +9,8 @@ import pytest
 
 from harness.campaigns.output.failure_cards import evidence
 from harness.campaigns.output.html_report import campaign_report
-from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.report.assets import BYTES_MAX
-from harness.running.replay import recorded_failures
 from harness.storage.experiments import Experiments, Replay, write_experiments
 from tests.harness.campaigns.stored import write_state
 from tests.harness.report import synthetic
@@ -145,13 +143,12 @@ def test_only_a_fault_that_is_needed_is_blamed(tmp_path, status, needs, blamed):
 
 def test_experiments_with_one_run_count_unless_another_run_contradicts_them(tmp_path):
     synthetic.make(tmp_path, "linearizability")
-    earlier = Identity(recorded_failures(tmp_path)[0].sign)
-    assert evidence(tmp_path, earlier).types is None
-    assert "key 3" in evidence(tmp_path, earlier).headline
+    assert evidence(tmp_path).types is None
+    assert "key 3" in evidence(tmp_path).headline
     replays = [Replay([], 1, "no failure"), Replay(["partition"], 1, "same failure")]
     write_experiments(tmp_path, Experiments(sign="", types=["partition", "kill"], replays=replays))
-    assert evidence(tmp_path, earlier, had=[["partition", "clock"]]).types == [["partition"]]
-    assert evidence(tmp_path, earlier, had=[["kill"]]).types is None
+    assert evidence(tmp_path, had=[["partition", "clock"]]).types == [["partition"]]
+    assert evidence(tmp_path, had=[["kill"]]).types is None
 
 
 def test_a_running_campaign_says_so(tmp_path):
