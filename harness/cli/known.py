@@ -70,7 +70,7 @@ def accept(
     minutes: MinutesOption = MINUTES,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    if not because.strip():
+    if because.strip() in ("", "REASON"):  # The commands that reports offer have this placeholder.
         raise UsageError("known accept: --because: expected a reason, such as a ticket")
     return known_decisions.accept(open_store(store.absolute()), ids, " ".join(because.split()), minutes)
 

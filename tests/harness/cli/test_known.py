@@ -145,4 +145,5 @@ def test_what_names_no_failure_is_refused(call):
     assert json.loads(call("known", "--json").out) == []
     refused(call("known", "accept", "abcdef0", "--because", "x"), "no known failure")
     refused(call("known", "accept", "abcdef0", "--because", " "), "--because")
+    refused(call("known", "accept", "abcdef0", "--because", "REASON"), "--because")
     refused(call("known", "verify", "abcdef0"), "no known failure")
