@@ -26,7 +26,6 @@ from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError,
 from harness.storage.ownership import return_at_exit
 from harness.storage.store import create_root, default_root, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
-lazy from harness.cli import check, check_request
 lazy from harness.cli.app import invoke
 lazy from harness.cli.result_files import ResultFiles
 lazy from harness.cli.signals import interrupt_on_termination
@@ -99,11 +98,11 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
             files.start()
         if owns_process and argv[0] not in ("check", "fleet"):  # one leaves nothing, the other has handlers
             interrupt_on_termination()
-        if owns_process and argv[0] != "check":  # a check imports only what its history needs
+        if owns_process:
             _import_for_good(argv[0])
         if "SUDO_UID" in os.environ:
             _return_cache()
-        code = _invoke(argv)
+        code = invoke(argv)
         sys.stdout.flush()
     except UsageError as e:
         code, message = USAGE, str(e)
@@ -123,12 +122,6 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
         files.fail(message)
     say_error(message)
     return code
-
-
-def _invoke(argv: list[str]) -> int:
-    if argv[0] == "check" and (request := check_request.parse(argv[1:])):
-        return check.run(request)
-    return invoke(argv)
 
 
 def _result_files(argv: Sequence[str]) -> ResultFiles | None:

@@ -5,10 +5,8 @@ import subprocess
 import sys
 
 import pytest
-from typer.main import get_command
 
-from harness.cli import COMMANDS, check_options, check_request
-from harness.cli.app import app_of, invoke
+from harness.cli import COMMANDS
 
 SLOW = ("rich", "yaml", "fleet", "harness.sim", "harness.live", "harness.running", "harness.report")
 PROGRAM = "import sys, splitbrain.__main__ as m; code = m.main(); print(*sys.modules); sys.exit(code)"
@@ -22,7 +20,7 @@ PROGRAM = "import sys, splitbrain.__main__ as m; code = m.main(); print(*sys.mod
     ],
     ids=["valid", "invalid"],
 )
-def test_a_check_imports_no_protocol_simulator_or_parser(tmp_path, read, code, unwanted):
+def test_a_check_imports_no_protocol_or_simulator(tmp_path, read, code, unwanted):
     ops = [("invoke", "write", 1), ("ok", "write", 1), ("invoke", "read", None), ("ok", "read", read)]
     lines = [json.dumps({"process": 0, "type": kind, "f": f, "value": value}) for kind, f, value in ops]
     (history := tmp_path / "history.jsonl").write_text("\n".join(lines))
@@ -31,36 +29,7 @@ def test_a_check_imports_no_protocol_simulator_or_parser(tmp_path, read, code, u
     assert done.returncode == code, done
     modules = done.stdout.splitlines()[-1].split()
     assert "checkers.linearizability" in modules
-    assert [name for name in modules if name.startswith(("typer", "pydantic", *SLOW, *unwanted))] == []
-
-
-def test_both_parsers_know_the_same_flags():
-    parameters = get_command(app_of(["check"])).commands["check"].params
-    flags = {flag for parameter in parameters for flag in parameter.opts if flag.startswith("-")}
-    assert flags == check_request.FIELDS.keys()
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        "-",
-        "a=b.edn --json -v --assumptions",
-        "--model kv --model=set h --verbose",
-        "h --option a=1 --option=b=[2] --workload x --checker y",
-        "h --engine --json --model=",
-        "h --format csv --trace t --report r --store s --budget-s 1.5 --budget-mb 2",
-    ],
-)
-def test_both_parsers_give_the_same_request(line, monkeypatch):
-    seen = []
-    monkeypatch.setattr(check_options, "run", seen.append)
-    invoke(["check", *line.split()])
-    assert seen == [check_request.parse(line.split())]
-
-
-@pytest.mark.parametrize("line", ["", "a b", "h --help", "h --model", "h --json=1", "h --budget-s x", "-- h"])
-def test_other_arguments_are_left_to_typer(line):
-    assert check_request.parse(line.split()) is None
+    assert [name for name in modules if name.startswith(SLOW + unwanted)] == []
 
 
 @pytest.mark.nightly_except("--help")
