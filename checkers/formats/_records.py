@@ -392,15 +392,15 @@ class _Reader:
         decimals = _times.serial_decimals(times) if self._fields.is_table else 0
         if decimals > 0:
             dates = _times.from_serials(times, decimals)
-            unit = (
+            reading = (
                 "seconds, not as a spreadsheet's dates" if dates is None else "a spreadsheet's dates, in days"
             )
-            self._notes = (f"times such as {texts[0][1]} are read as {unit}",)
+            self._notes = (f"times such as {texts[0][1]} are read as {reading}",)
             times = dates or times
         is_cut = decimals == _times.SHOWN_DECIMALS
         counts = Counter([time.number for time in times])
-        for (line, text), (number, _) in zip(texts, times, strict=True) if len(counts) < len(times) else ():
-            if counts[number] > 1 and (is_cut or _ROUNDED.fullmatch(str(number))):
+        for (line, text), (value, _) in zip(texts, times, strict=True) if len(counts) < len(times) else ():
+            if counts[value] > 1 and (is_cut or _ROUNDED.fullmatch(str(value))):
                 kind = "a date that a spreadsheet has rounded" if is_cut else "rounded"
                 what = f"the time {text} repeats and seems to be {kind}; export it with all of its digits"
                 ignored = dict.fromkeys(name for role in roles for name in self._names.get(role, ()))

@@ -61,8 +61,8 @@ class Invariants:
         self._declared = [
             Declared(one, system, self._hosts) for one in system.invariants if isinstance(one, Declaration)
         ]
-        self._stepwise = [make() for make in system.step_invariants if is_own is None]
-        watching_hosts = [one for one in self._stepwise if isinstance(one, WatchesHosts)]
+        self._stepwise: list[Any] = [make() for make in system.step_invariants if is_own is None]
+        watching_hosts: list[Any] = [one for one in self._stepwise if isinstance(one, WatchesHosts)]
         for one in watching_hosts:
             one.hosts = self._hosts
         self._follows_timers = not all(map(_is_built_in, watching_hosts))

@@ -58,7 +58,7 @@ class ChangedFiles:
         if IGNORED_FILE not in self.new:
             return {}
         patterns = _patterns(self.new[IGNORED_FILE].read_bytes(), IGNORED_FILE)
-        files = {}
+        files: dict[str, Path] = {}
         for entry in self.ignored_entries():
             name, path = entry.rstrip("/"), self.root / entry
             naming = [line for line in patterns if fnmatchcase(name, line) or line.startswith(f"{name}/")]

@@ -53,7 +53,7 @@ class Refutation:
 def served_at(ops: Sequence[Op]) -> set[str]:
     """Return the nodes that have served an operation which both begins and ends within ``ops``."""
     invoked = set()
-    nodes = set()
+    nodes: set[str] = set()
     for op in ops:
         if op.type == "invoke":
             invoked.add(op.process)
