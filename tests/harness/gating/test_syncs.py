@@ -217,17 +217,16 @@ def test_a_run_that_misses_the_step_does_not_clear_it(compare):
     assert finding.stops
 
 
-def test_the_finding_about_a_directory_says_that_no_run_can_show_the_loss(compare):
+def test_the_finding_about_a_directory_names_its_step(compare):
     finding, _, aimed = compare([REPLACE], [WITHOUT_DIRECTORY])
     assert finding.stops
-    assert mentions(finding.text, "directory `.`", "rename a.new", "ext4")
+    assert mentions(finding.text, "directory `.`", "rename a.new")
     assert "after rename a.new" in {fault.parameters.get("point") for fault in aimed[0].spec.faults}
 
 
 def test_power_is_cut_just_after_a_write_that_lacks_its_sync(compare):
     finding, _, aimed = compare([REPLACE], [WITHOUT_FILE])
     assert mentions(finding.text, "file `a.new`", "write a.new")
-    assert "ext4" not in finding.text
     crashes = [fault.parameters for run in aimed for fault in run.spec.faults if fault.family == "step"]
     assert {(one["point"], one["how"]) for one in crashes} == {
         ("after rename a.new", "power-loss"),
@@ -275,18 +274,23 @@ def test_a_compared_run_fits_the_cluster_and_the_users_limit(fields, stated, fau
 @pytest.mark.nightly
 @pytest.mark.needs("git", "seccomp", "fuse")
 @pytest.mark.parametrize(
-    ("edit", "code", "words"),
+    ("edit", "nemesis", "code", "words"),
     [
-        (("os.fsync(directory)  # after the rename", "pass"), 1, ("vanished", "rename set.new", "ext4")),
-        (("os.fsync(file.fileno())", "pass"), 1, ("New failure",)),
-        (('"set.new"', '"next"'), 0, ()),
+        (
+            ("os.fsync(directory)  # after the rename", "pass"),
+            "kill",
+            1,
+            ("vanished", "rename set.new"),
+        ),
+        (("os.fsync(file.fileno())", "pass"), "power-loss,kill", 1, ("New failure",)),
+        (('"set.new"', '"next"'), "power-loss,kill", 0, ()),
     ],
     ids=["directory", "file", "renamed"],
 )
-def test_a_whole_gate(project, call, edit, code, words):
+def test_a_whole_gate(project, call, edit, nemesis, code, words):
     project.commit("", **{"client.py": SERVER})
     Path("client.py").write_text(SERVER.replace(*edit))
-    called = call("gate", "--base=main", "--system=client.py", "--nemesis=power-loss,kill", "--minutes=1")
+    called = call("gate", "--base=main", "--system=client.py", f"--nemesis={nemesis}", "--minutes=1")
     assert called.code == code, called
     assert mentions(project.result("summary.md"), *words)
     assert ("vanished" in project.result("summary.md")) == ("vanished" in words)

@@ -105,9 +105,7 @@ class SyncComparison:
         runs = self._cut_power(_crash_points_after(step, pairs))
         power_losses = sum(_effective_power_losses(run) for run in runs)
         is_directory = any(step.target in base.directories for base, _ in pairs)
-        if is_directory:
-            outcome = "Splitbrain's disk, like ext4, cannot show the loss, but other file systems can."
-        elif not power_losses:
+        if not power_losses:
             outcome = "No power loss was injected at that step."
         elif all(run.is_valid for run in runs):
             outcome = "Power losses just after that step showed no failure."
