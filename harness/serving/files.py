@@ -9,8 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
+from harness.storage.gate_origin import GATES
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE
 from splitbrain_io.platforms import is_linux
+from splitbrain_io.stored_files import STAMP
 
 BLOCK = 1 << 18
 FLAGS = os.O_RDONLY | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0)
@@ -50,13 +52,21 @@ def opened(root: Path, path: Path) -> BinaryIO | None:
 
 
 def is_ours(root: Path, folder: Path) -> bool:
-    """Return whether ``folder`` is a run or campaign folder created by the harness.
+    """Return whether ``folder`` is the directory of a run, a campaign or a gate, created by the harness.
 
     Folders that the system under test or its clients can write to are untrusted and never qualify.
     """
+    parts = folder.relative_to(root.resolve()).parts
+    if _is_gate(parts):
+        return True
     if not any((folder / name).is_file() for name in (RUN_FILE, CAMPAIGN_FILE)):
         return False
-    return {"nodes", "histories"}.isdisjoint(folder.relative_to(root.resolve()).parts[2:])
+    return {"nodes", "histories"}.isdisjoint(parts[2:])
+
+
+def _is_gate(parts: tuple[str, ...]) -> bool:
+    """A gate is known by its place, ``gate/BASE/TIME``, because a node could write any file that it has."""
+    return parts[:1] == (GATES,) and [bool(STAMP.fullmatch(part)) for part in parts[1:]] == [False, True]
 
 
 def archive(root: Path, folder: Path, sink: Sink) -> None:

@@ -361,3 +361,19 @@ def test_the_list_marks_a_weak_pass(store, browser) -> None:
     state["gate"]["weak"] = ["could not inject <partition>"]
     file.write_bytes(msgspec.json.encode(state))
     assert mentions(browser.text("/hunts.html"), "Weak evidence", "&lt;partition&gt;")
+
+
+@pytest.mark.parametrize(
+    ("directory", "kind"),
+    [
+        ("gate/abc/20261122T120000Z-1", "text/html"),
+        ("gate/abc/20261122T120000Z-1/raft/nodes/n0", "text/plain"),
+        ("gate/20261122T120000Z-1/nodes", "text/plain"),
+        ("raft/20261122T120000Z-1/nodes/n0/gate/abc/20261122T120000Z-1", "text/plain"),
+    ],
+)
+def test_only_a_real_gate_has_a_page(browser, store, directory, kind) -> None:
+    (store / directory).mkdir(parents=True)
+    for name in ("gate.json", "change.txt", "report.html"):
+        (store / directory / name).write_text("{}")
+    assert browser.get(f"/store/{directory}/report.html")[1]["Content-Type"].startswith(kind)
