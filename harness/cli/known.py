@@ -18,7 +18,7 @@ lazy from harness.failures.known import Known
 lazy from harness.failures.record import Record, Seen
 
 MINUTES = 10.0
-STATES = ("open", "returned", "accepted", "fixed")
+STATES = ("open", "regression", "accepted", "fixed")
 """Failures are listed in this order."""
 COMMIT_DIGITS = 7
 
@@ -97,7 +97,7 @@ def _drop(failures: Known, record: Record) -> int:
 
 
 def _state(record: Record) -> str:
-    return "returned" if record.has_returned else record.state
+    return "regression" if record.has_returned else record.state
 
 
 def _row(record: Record, *, with_system: bool) -> tuple[str, ...]:

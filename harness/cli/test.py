@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -146,13 +146,17 @@ def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
             # For the report, store which fault types the failure needs, and the steps that led to it.
             experiments.experiment(directory)
             record_steps(directory)
+        # The report has the ids of the failures. If the records are damaged, that is said after the verdict.
+        failures = []
+        if outcome.verdict == "invalid":
+            with suppress(UsageError):
+                failures = remember_run(Known.load(opened_store), directory)
         run_report(directory)
     for line in _details(outcome.summary):
         detail(line)
     say_run(directory, outcome.verdict, outcome.results, list(_remarks(outcome.summary)))
     if outcome.verdict == "invalid":
-        known = Known.load(opened_store)
-        say_failures(known, remember_run(known, directory))
+        say_failures(Known.load(opened_store), failures)
     next_command = command_for("shrink", directory) if outcome.verdict == "invalid" else ""
     say_report(directory / "report.html", next_command)
     if open_report:

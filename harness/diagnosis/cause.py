@@ -20,6 +20,8 @@ from splitbrain_io.english import were
 FLOOD_PER_REQUEST, FLOOD_PER_NODE_S = 200, 1000
 """A flood exceeds both: heartbeats alone are many per request in a quiet run, and a busy run has many per second."""
 
+IN_TIMELINE = "the report's timeline has all"
+
 
 def flood(case: Case) -> str:
     """Say so if the nodes exchanged far more messages than the requests explain; else return ""."""
@@ -81,9 +83,8 @@ def unlisted_faults(case: Case, found: Findings, listed: int) -> str:
     worst = found.incidents[0]
     if case.is_shrunk:
         total = len(strikes(found.faults))
-        return f"The events show the nearest {listed} of the {total:,} times that a fault acted." * (
-            total > listed
-        )
+        counted = f"This summary lists the nearest {listed} of the {total:,} times that a fault acted"
+        return f"{counted}; {IN_TIMELINE}." if total > listed else ""
     before = preceding(found.faults, worst)
     kept = [one for one in before if case.experiments is None or one.type in case.experiments.remaining]
     if len(kept) <= listed:
@@ -165,7 +166,7 @@ def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
     if worst.damage.loss is not None and during:
         share = {len(before): "all", 1: "only one"}.get(during, f"{during:,}")
         counted += f", {share} of them active since the write was last confirmed"
-    return f"{counted}. The events show {listed or 'none'}."
+    return f"{counted}. To stay short, this summary lists {listed or 'none'} of them; {IN_TIMELINE}."
 
 
 def _malformed_request(case: Case, worst: Incident) -> str:

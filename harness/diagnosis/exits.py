@@ -74,7 +74,7 @@ class Exit(NamedTuple):
         """Return ``clause`` for a headline. A long error loses the data that it quotes, and then its middle."""
         if len(self.error) <= BRIEF_ERROR_MAX:
             return self.clause
-        return self._replace(error=_without_middle(without_data(self.error), BRIEF_ERROR_MAX)).clause
+        return self._replace(error=prose.without_middle(without_data(self.error), BRIEF_ERROR_MAX)).clause
 
     @property
     def circumstances(self) -> str:
@@ -118,14 +118,10 @@ def _operations(fault: Fault) -> str:
 def quoted(text: str, case: Case) -> str:
     """Make a node's words fit for a summary that others read. Of a JSON line, keep only the description."""
     redactor = Redactor([case.directory] if case.directory else [], public=case.nodes)
-    return _without_middle(
+    # A line begins with its time and origin, and ends with the innermost error.
+    return prose.without_middle(
         printable(" ".join(redactor.text(crash_causes.description(text)).split())), ERROR_MAX
     )
-
-
-def _without_middle(text: str, limit: int) -> str:
-    half = limit // 2  # a line begins with its time and origin, and ends with the innermost error
-    return text if len(text) <= limit else f"{text[:half]} \u2026 {text[-half:]}"
 
 
 def exit_at(case: Case, event: TraceEvent, events: Sequence[TraceEvent]) -> Exit:

@@ -5,7 +5,7 @@ A kill is a ``kill`` whether a schedule, a step of the simulator or a message ha
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -14,6 +14,7 @@ from checkers.history import Op
 from nemeses.crash_points import CRASH_AT, HOLD_AT, KILL, POWER_LOSS, SWEEP, SWEEP_HOLDS, SWEEP_POWER
 from nemeses.fault import Fault
 from nemeses.steps import recorded_steps
+from splitbrain_io.english import listing
 
 CRASH_POINT = "crash-point"
 BY_VARIANT = ("disk", "resource")
@@ -38,6 +39,43 @@ OF_STEPS: dict[str, str] = {
     "power-loss": POWER_LOSS,
 }
 """The other steps of ``step:rounds`` are no faults."""
+NOUNS = {
+    **{name: f"a {name.replace('-', ' ')}" for name in (KILL, POWER_LOSS, "partition", "pause", "restart")},
+    CRASH_POINT: "a kill at a crash point",
+    "second-failure": "a second failure",
+    "hold": "a held thread",
+    "recreate": "a recreated container",
+    "lose-reply": "a lost response",
+    "vanish": "a vanished node",
+    "maintenance": "maintenance",
+    "resource:slow-cpu": "a slow CPU",
+    "resource:memory": "a memory limit",
+    "upgrade": "an upgrade",
+    "byzantine": "a Byzantine node",
+    "disk:slow": "a slow disk",
+    "disk:full": "a full disk",
+    "membership": "a membership change",
+}
+"""Any other type is called a fault, as in ``a clock fault``."""
+
+
+def types_in_words(types: Sequence[str]) -> str:
+    """Name faults that occur together, as in ``a kill and a partition``."""
+    return listing([NOUNS.get(name) or _plain_noun(name) for name in types]) or "no fault"
+
+
+def alternatives_in_words(alternatives: Sequence[Sequence[str]]) -> str:
+    """Name sets of faults of which any suffices, as in ``a kill, a power loss or a restart``."""
+    words = [types_in_words(types) for types in alternatives]
+    if any(len(types) > 1 for types in alternatives):
+        return ", or ".join(words)
+    return listing(words, len(words), last=" or ")
+
+
+def _plain_noun(name: str) -> str:
+    family, _, variant = name.partition(":")
+    words = f"{variant} {family}".strip()
+    return f"{'an' if words.startswith(tuple('aeio')) else 'a'} {words} fault"
 
 
 def type_of(family: str, shape: str, parameters: Mapping[str, Any]) -> str:

@@ -20,7 +20,7 @@ from checkers.declarations import Evidence, Severity
 from checkers.errors import ErrorKind, classify, is_timeout
 from checkers.result import Anomaly, Result
 from checkers.runs.crash_causes import gist
-from harness.diagnosis import declared
+from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import worst_first
 from harness.systems.port import STATEMENT
 
@@ -34,6 +34,7 @@ INVARIANT = "invariant "
 """the beginning of the key of such an invariant"""
 DIRECTORIES = re.compile(r"(?:/[\w.-]+){2,}(?=(?:/[\w.-]+){2})")
 """the beginning of a long path, without its last two parts"""
+NAMING = "A failure is named after the first broken rule, and a run's headline after the worst harm."
 
 _Found = list[tuple[Result, Anomaly]]
 
@@ -99,9 +100,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
     @property
     def title(self) -> str:
         title = " ".join((self.description or title_of(self.key, self.sign)).split())
-        return (
-            title if len(title) <= TITLE_MAX else f"{title[: TITLE_MAX // 2]} ... {title[-TITLE_MAX // 2 :]}"
-        )
+        return prose.without_middle(title, TITLE_MAX)
 
     @property
     def signs(self) -> tuple[str, ...]:
@@ -137,6 +136,11 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
         may_pass = kind & (ErrorKind.TIMEOUT | ErrorKind.UNAVAILABLE)
         is_broken = ErrorKind.DAMAGE in kind or (is_embedded and ErrorKind.UNOPENED in kind)
         return self.is_total_outage and is_broken and not may_pass
+
+    def is_named_unlike(self, headline: str) -> bool:
+        """Return whether its title and the ``headline`` of its run name different things, as ``NAMING`` explains."""
+        is_wrong_result = not (self.has_cause or self.cause or self.requests)
+        return is_wrong_result and self.title.casefold() not in headline.casefold()
 
     def includes(self, key: str) -> bool:
         """Return whether it is the failure with this key, or has that one among its further anomalies."""

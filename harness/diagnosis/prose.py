@@ -18,6 +18,7 @@ SECOND = 1_000_000_000
 QUOTE_MAX, DEED_MAX = 400, 160
 ITEMS_MAX, VALUE_MAX = 6, 80
 """how many items of a list or mapping ``plain`` shows, and how many characters"""
+WORD_MAX = 24
 CODE = re.compile(r"(?<![\w`])`([^`\s](?:[^`\n]{0,200}[^`\s])?)`(?!`)")
 MICROSECONDS = re.compile(r"(?<=\d\.\d{3})\d{3}(?= s\b)")
 
@@ -60,9 +61,25 @@ def cut(text: str, limit: int) -> str:
     return text if len(text) <= limit else f"{_start_of(text, limit - 1)}\u2026"
 
 
+def without_middle(text: str, limit: int) -> str:
+    """Return the whole words at both ends of a longer text."""
+    if len(text) <= limit:
+        return text
+    half = limit // 2
+    start = re.sub(rf" \S{{,{WORD_MAX}}}$", "", text[: half + 1])[:half]
+    end = re.sub(rf"^\S{{,{WORD_MAX}}} ", "", text[-half - 1 :])[-half:]
+    return f"{start} \u2026 {end}"
+
+
 def _start_of(text: str, length: int) -> str:
-    """Return up to ``length`` characters of a longer text. A number is not cut, because it would read as another."""
+    """Return up to ``length`` characters of a longer text. A number is not cut, because it would read as another.
+
+    Nor is a word, unless it is very long or most of the text.
+    """
     start = text[:length]
+    space = start.rfind(" ", max(length // 2, length - WORD_MAX))
+    if space > 0 and start[-1].isalpha() and text[length].isalpha():
+        return start[: space + 1]
     return (start.rstrip("0123456789") or start) if text[length].isdigit() else start
 
 

@@ -8,11 +8,11 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from harness.diagnosis.fault_types import CRASH_POINT
+from harness.diagnosis.fault_types import CRASH_POINT, alternatives_in_words
 from harness.planning.spec import RunSpec
 from harness.storage.bisection import Bisection
 from harness.storage.gate_origin import GATES
-from splitbrain_io.english import listing
+from splitbrain_io.stored_files import STAMP
 
 State = Literal["open", "accepted", "fixed"]
 Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
@@ -49,6 +49,12 @@ class Sample(Seen, frozen=True, omit_defaults=True):
     runs: int = 0
     is_seen: bool = False
     """also true if only a repetition has shown it, which is not counted"""
+
+    @property
+    def began(self) -> str:
+        """When the command began; ``at`` is when it ended. A repetition may use the directory of an older run."""
+        name = self.source.rpartition("/")[2]
+        return name.partition("-")[0] if self.runs and STAMP.fullmatch(name) else self.at
 
     @property
     def rate(self) -> float:
@@ -139,9 +145,13 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
 
     @property
     def needs_in_words(self) -> str:
-        if self.needs is None:
-            return "unknown"
-        return " or ".join(listing(types) or "no fault" for types in self.needs)
+        return "unknown" if self.needs is None else alternatives_in_words(self.needs)
+
+    def time_of(self, seen: Seen) -> str:
+        """Return the time to show for a sighting, which is the one by which its hunt or test is listed."""
+        return next(
+            (sample.began for sample in self.trend if sample.is_seen and sample.at == seen.at), seen.at
+        )
 
     def add_sample(self, sample: Sample) -> None:
         """Extend the trend. A gate hunts several times, but is one sample, and only if it has seen the failure."""

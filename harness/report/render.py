@@ -12,6 +12,7 @@ from harness.diagnosis import prose, references, run_limitations, verdict_summar
 from harness.diagnosis.case import Case
 from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import headline
+from harness.diagnosis.identity import NAMING, Identity
 from harness.report import assets
 from harness.report.diagram import diagram
 from harness.report.tested import Tested
@@ -38,6 +39,7 @@ _SCRIPTS = (
     "log_table.js",
     "address.js",
     "commands.js",
+    "served.js",
 )
 _STEP_SCRIPTS = ("step_model.js", "step_diagram.js", "step_states.js", "step_panel.js", "step_controls.js")
 
@@ -56,6 +58,7 @@ class About(msgspec.Struct, kw_only=True):
     commands: list[tuple[str, str]]
     facts: list[tuple[str, str]]
     notes: list[str] = []
+    failures: list[Identity] = []
     parents: list[tuple[str, str]] = []
     """the name and the URL of the reports that this run belongs to: its campaign, and the run it was shrunk from"""
     gate: tuple[str, str] | None = None
@@ -94,6 +97,9 @@ def draw(case: Case, about: About) -> str:
     runs = [("minimized", *smallest, about.smallest_rows)] if smallest else []
     runs.append(("original", case, found, about.rows))
     summary = headline(*summarized)
+    is_named_unlike = summary and any(
+        failure.is_named_unlike(f"{summary.heading} {summary.title}") for failure in about.failures[:1]
+    )
     times = [event.time for event in summary.events] if summary else []
     budget = _DATA_BUDGET // len(runs)
     views = [
@@ -114,6 +120,7 @@ def draw(case: Case, about: About) -> str:
         diagrams=diagrams,
         prose=prose,
         headline=summary,
+        naming=NAMING if is_named_unlike else "",
         listed=references.listed,
         stand_ins=_stand_ins(*summarized),
         smallest=case.smallest if smallest else None,

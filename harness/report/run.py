@@ -22,6 +22,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.spec import known as spelling_candidates
 from harness.report import assets, render
 from harness.report.commands import origin
+from harness.report.named_failures import named_failures
 from harness.report.tested import tested
 from harness.storage import guest_file, run_reader, shrunk
 from harness.storage.gate_origin import change_of
@@ -57,6 +58,7 @@ def run_report(folder_: Path) -> Path:
         place=_location(run.folder),
         parents=_parents(run.folder),
         gate=_gate(run.folder),
+        failures=named_failures(run),
         rows=_timeline_rows(run),
         smallest_rows=_timeline_rows(run_reader.read(run.folder / shrunk.FOLDER)) if case.smallest else {},
         checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),

@@ -152,7 +152,7 @@ class Catalogue:
         runs = dict(self._runs)
         for record in self._records.values():  # A single run does not store the ids of its failures.
             for run in {sample.run for sample in record.trend} & runs.keys():
-                runs[run] = runs[run].with_failure(record.id, record.title)
+                runs[run] = runs[run].with_failure(record)
         rows = [*(row for execution in executions for row in execution.runs), *runs.values()]
         rows.sort(key=lambda row: (row.when, row.campaign, row.number), reverse=True)
         self._view = View(rows, executions, self._records, self._problem, unread)

@@ -15,7 +15,7 @@ from harness.campaigns.pruning import PRUNED_FILE
 from harness.campaigns.results.counts import run_counts
 from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.campaigns.results.journal import JOURNAL_FILE, Header, decode_entry
-from harness.campaigns.results.recurrence import Recurrence
+from harness.campaigns.results.recurrence import Recurrence, overlap_note
 from harness.campaigns.runner import read_state
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.verdict_counts import RunTally
@@ -41,6 +41,8 @@ class Execution(msgspec.Struct, frozen=True, kw_only=True):
     """the two versions that a gate has compared, as a sentence"""
     tally: RunTally | None = None
     """None for a gate that has ended, whose report counts the runs of each question"""
+    run_summaries: list[str] = []
+    """what such a gate says about the runs of its first question, for each system"""
     failures: list[Recurrence] = []
     failure_ids: list[str] = []
     """those of a gate, which has no ``failures``"""
@@ -52,6 +54,10 @@ class Execution(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def name(self) -> str:
         return self.directory.partition("/")[0]
+
+    @property
+    def overlap(self) -> str:
+        return overlap_note(self.failures, self.tally) if self.tally else ""
 
     @property
     def has_ended(self) -> bool:
@@ -175,11 +181,13 @@ class _Finding(msgspec.Struct):
 
 
 class _Answer(msgspec.Struct):
+    summary: str = ""
     findings: list[_Finding] = []
 
 
 class _Section(msgspec.Struct):
     answer: _Answer
+    protocol: str = ""
 
 
 class _Decision(msgspec.Struct):
@@ -187,6 +195,16 @@ class _Decision(msgspec.Struct):
 
     result: str = ""
     sections: list[_Section] = []
+
+
+def _run_summaries(sections: list[_Section]) -> list[str]:
+    by_system: dict[str, str] = {}
+    for section in sections:
+        if section.protocol and section.answer.summary:
+            by_system.setdefault(section.protocol, section.answer.summary)
+    if len(by_system) > 1:
+        return [f"{system}: {summary}" for system, summary in by_system.items()]
+    return [*by_system.values()] or ["None recorded"]
 
 
 class GateReader:
@@ -217,6 +235,7 @@ class GateReader:
             result=result,
             change=self._text(CHANGE_FILE),
             tally=self._tally() if result == RUNNING else None,
+            run_summaries=_run_summaries(sections) if decision else [],
             failure_ids=list(dict.fromkeys(finding.failure for finding in findings if finding.failure)),
             remarks=[one.text for one in findings if one.level == "failure" and not one.accepted][:1],
         )

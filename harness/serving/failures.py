@@ -11,13 +11,19 @@ from harness.storage.gate_origin import GATES
 from harness.storage.store import when
 from splitbrain_io.english import count
 
-Standing = Literal["new", "returned", "open", "accepted", "fixed"]
+Standing = Literal["new", "regression", "open", "accepted", "fixed"]
 STATES: tuple[Standing, ...] = get_args(Standing)
 """Failures are listed in this order."""
-TONES = {"new": "invalid", "returned": "invalid", "open": "warning", "accepted": "accepted", "fixed": "valid"}
+TONES = {
+    "new": "invalid",
+    "regression": "invalid",
+    "open": "warning",
+    "accepted": "accepted",
+    "fixed": "valid",
+}
 MEANINGS = {
     "new": "First seen on the latest day of testing",
-    "returned": "A regression: seen again after it was fixed",
+    "regression": "Seen again after it was fixed",
     "open": "Seen before, and neither accepted nor fixed",
     "accepted": "Counted, but does not fail CI",
     "fixed": "Verified as fixed, and not seen since",
@@ -66,10 +72,14 @@ class Failure(NamedTuple):
         if self.state == "accepted":
             return f"Accepted: {record.because}"
         if record.decided and self.returned:
-            return f"Regression: fixed on {_dated(record.decided)}, and back on {_dated(self.returned)}"
+            return f"Fixed on {self._dated(record.decided)}, and back on {self._dated(self.returned)}"
         if record.decided and self.state == "fixed":
-            return f"Verified as fixed on {_dated(record.decided)}"
+            return f"Verified as fixed on {self._dated(record.decided)}"
         return f"Not reproduced since {day(record.gone)}" if record.gone else ""
+
+    def _dated(self, seen: Seen) -> str:
+        date = day(self.record.time_of(seen))
+        return f"{date} at {seen.commit[:COMMIT_DIGITS]}" if seen.commit else date
 
     @property
     def is_bisection_outdated(self) -> bool:
@@ -93,7 +103,7 @@ class Failure(NamedTuple):
     def _events(self) -> Iterator[Event]:
         record, returned = self.record, self.returned
         remarks = {record.first.at: "First seen"} if record.first else {}
-        remarks |= {returned.at: "Returned"} if returned else {}
+        remarks |= {returned.at: "Regression"} if returned else {}
         for sample in record.trend:
             yield Event(sample, remarks.pop(sample.at, "") if sample.is_seen else "", sample)
         if record.first and record.first.at in remarks:
@@ -113,7 +123,7 @@ def failures_of(records: Iterable[Record]) -> list[Failure]:
 
 def _state(record: Record, latest_day: str) -> Standing:
     if record.has_returned:
-        return "returned"
+        return "regression"
     is_new = record.first is not None and record.first.at[:DAY] == latest_day
     return "new" if record.state == "open" and is_new else record.state
 
@@ -138,7 +148,3 @@ def shown_in(sample: Sample) -> str:
 
 def day(stamp: str) -> str:
     return when(stamp).partition(",")[0]
-
-
-def _dated(seen: Seen) -> str:
-    return f"{day(seen.at)} at {seen.commit[:COMMIT_DIGITS]}" if seen.commit else day(seen.at)

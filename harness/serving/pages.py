@@ -19,6 +19,7 @@ import msgspec
 
 from harness.campaigns.output.failure_cards import UNKNOWN_NEEDS, Card, FailureEvidence, evidence
 from harness.campaigns.results.recurrence import STATE_WORDS
+from harness.diagnosis.identity import NAMING
 from harness.errors import UsageError
 from harness.executing.entries.verdict_counts import LABELS
 from harness.failures import accepted_lines, bisection_wording
@@ -82,6 +83,7 @@ class Site:
             count=count,
             labels=LABELS,
             tones=TONES,
+            naming=NAMING,
             **values,
         )
 
@@ -227,6 +229,7 @@ class Site:
             tone=failure.tone,
             count=f"in {failure.runs}" if failure.runs else "",
             headline=found.headline if found else "",
+            is_named_unlike=bool(found and found.is_named_unlike),
             needs=found.needs if found else needs,
             note=failure.note,
             link=self.link(smallest),

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 import string
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from textwrap import shorten
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 import yaml
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from checkers.result import Result, Verdict
 from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.diagnosis import declared
+from harness.diagnosis.identity import Identity, identities
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signatures
 from harness.executing.entries.journal_entry import BRIEF_MAX, Entry
@@ -33,6 +34,14 @@ UNFINISHED: Final = "unfinished"
 _TO_SPACES = str.maketrans(dict.fromkeys(string.punctuation + string.whitespace, " "))
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
 _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed")
+
+
+class Named(NamedTuple):
+    """A failure of a run. It has no ``id`` if an earlier release has stored the run, or no record names the run."""
+
+    id: str
+    key: str
+    title: str
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,10 +64,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     nemesis: tuple[str, ...] = ()
     env: str = ""
     seed: int | None = None
-    failures: tuple[str, ...] = ()
-    """the ids of its failures"""
-    keys: tuple[str, ...] = ()
-    """the keys of those that have no id, because an earlier release has stored them"""
+    failures: tuple[Named, ...] = ()
     meaning: str = ""
     why: str = ""
     text: str = ""
@@ -72,10 +78,14 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
         return traits_of(self.env).where
 
     def shows(self, record: Record) -> bool:
-        return record.id in self.failures or (record.key in self.keys and record.system == self.system)
+        key = record.key if record.system == self.system else None
+        return any(named.id == record.id if named.id else named.key == key for named in self.failures)
 
-    def with_failure(self, failure: str, title: str) -> Row:
-        return replace(self, failures=(*self.failures, failure), text=self.text + words(f"{failure} {title}"))
+    def with_failure(self, record: Record) -> Row:
+        named = Named(record.id, record.key, record.title)
+        by_key = {failure.key: failure for failure in (*self.failures, named)}
+        text = self.text + words(f"{record.id} {record.title}")
+        return replace(self, failures=tuple(by_key.values()), text=text)
 
 
 def words(text: str) -> str:
@@ -96,13 +106,16 @@ def of_entry(entry: Entry, campaign: str, when: str) -> Row:
         nemesis=tuple(dict.fromkeys(entry.nemesis)),
         env=entry.env,
         seed=entry.seed,
-        failures=tuple(failure.id for failure in entry.failures if failure.id),
-        keys=tuple(failure.key for failure in entry.failures if not failure.id),
+        failures=_named(entry.failures),
         meaning=entry.meaning or (declared.of_signature(entry.sign).meaning if entry.sign else ""),
         why=entry.brief,
     )
     anomalies = [entry.sign, *entry.anomalies] if entry.verdict == "invalid" else []
     return _searchable(row, anomalies, *(failure.description for failure in entry.failures))
+
+
+def _named(failures: Iterable[Identity]) -> tuple[Named, ...]:
+    return tuple(Named(failure.id, failure.key, failure.title) for failure in failures)
 
 
 def of_short_runs(
@@ -118,9 +131,18 @@ def of_short_runs(
             yield _searchable(row, [], hunt, "short")
 
 
+class _Summary(msgspec.Struct):
+    failures: list[Identity] = []
+
+
 class _Judged(msgspec.Struct):
     verdict: Verdict
     results: list[Result] = []
+    summary: _Summary | None = None
+
+    @property
+    def failures(self) -> list[Identity]:
+        return (self.summary.failures if self.summary else []) or identities(self.results)
 
 
 def of_folder(folder: Path, name: str, when: str) -> Row:
@@ -140,6 +162,7 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
         nemesis=tuple(dict.fromkeys(map(str, faults if isinstance(faults, list) else []))),
         env=str(spec.get("env", "")),
         seed=seed if isinstance(seed := spec.get("seed"), int) else 0,
+        failures=_named(judged.failures) if judged and found else (),
         meaning=declared.of_signature(found[0], judged.results).meaning if judged and found else "",
         why=""
         if judged is None
@@ -152,7 +175,7 @@ def _searchable(row: Row, anomalies: Sequence[str], *more: str) -> Row:
     parts = (
         *(row.id, row.folder, row.system, row.workload, row.env, row.why, row.meaning),
         *row.nemesis,
-        *row.failures,
+        *(f"{named.id} {named.title}" for named in row.failures),
         f"{row.when[:4]}-{row.when[4:6]}-{row.when[6:8]}",
         *anomalies,
         *(declared.of_signature(sign).meaning for sign in anomalies),

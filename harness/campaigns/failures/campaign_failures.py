@@ -165,7 +165,7 @@ class CampaignFailures:
         )
         if record is not None:
             status.state = _STATE_IF_SEEN[record.state]
-            status.since = record.first.at if record.first else ""
+            status.since = record.time_of(record.first) if record.first else ""
             status.because, status.needs = record.because, record.needs
         return status
 
@@ -190,6 +190,7 @@ class CampaignFailures:
         for rerun, attempts in self._attempts():
             if present := self.known.records.get(rerun.record.id):
                 self._add_attempts(rerun._replace(record=present), attempts)
+                self._add_if_hidden(present, rerun.spec, attempts)
         directories = {found: campaign / run.folder for found, run in self._examples().items()}
         for run in list(directories.values()):
             for directory, failure in other_failures(run):
@@ -200,6 +201,16 @@ class CampaignFailures:
                     self.sightings.add(system, spec, identified, runs=0)
                     directories = {one.id: directory for one in identified} | directories
         self.sightings.remember(directories, campaign, self.project)
+
+    def _add_if_hidden(self, record: Record, spec: RunSpec, attempts: list[Entry]) -> None:
+        """Count a failure as seen if its reproducer has shown it, but only behind another one."""
+        if record.id in self.sightings.by_id or self.known.is_earlier(record):
+            return
+        if hiding := next(filter(None, (shown_in(record, attempt.failures) for attempt in attempts)), None):
+            hidden = msgspec.structs.replace(
+                hiding.further([record.key]), id=record.id, is_beside_accepted=record.is_beside_accepted
+            )
+            self.sightings.add(record.system, spec, [hidden], runs=0)
 
     def _add_attempts(self, rerun: Rerun, attempts: list[Entry]) -> None:
         """Note whether a reproducer still fails. Passes lower its rate only if the failure is still there."""
@@ -233,7 +244,7 @@ def _status_of_retried(rerun: Rerun, attempts: list[Entry], now: str, *, counts:
     )
     if showing:
         status.state, status.folder = _STATE_IF_SEEN[record.state], showing[0].folder
-        status.since = record.first.at if record.first else ""
+        status.since = record.time_of(record.first) if record.first else ""
     return status
 
 

@@ -71,6 +71,7 @@ def _describe(
         tone="accepted" if status.state == "accepted" else "invalid" if status.counts else "missed",
         count=f"{status.runs:,} of {count(status.of_runs, 'run')}" if status.runs else "only in reruns",
         headline=prose.shorten(headline, HEADLINE_MAX),
+        is_named_unlike=found.is_named_unlike,
         needs=found.needs,
         note=" ".join(_notes(status, identity, runs, state)),
         runs_link=f"?{urlencode({'find': status.id or status.sign})}#runs-h" if runs else "",
@@ -109,7 +110,7 @@ def _notes(status: Recurrence, identity: Identity | None, runs: Sequence[Entry],
     if status.state == "returned":
         notes.append("It had been fixed.")
     if status.since:
-        notes.append(f"First seen on {when(status.since)}.")
+        notes.append(f"First seen on {when(status.since).partition(',')[0]}.")
     if not status.counts:
         notes.append("Not counted, because this campaign does not require that configuration to pass.")
     if identity is not None and not state.short:

@@ -13,7 +13,7 @@ import msgspec
 
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.extent import without_cases
-from harness.diagnosis.fault_types import OF_STEP_FAULTS
+from harness.diagnosis.fault_types import OF_STEP_FAULTS, alternatives_in_words, types_in_words
 from harness.diagnosis.faults import STEPPED
 from harness.diagnosis.findings import findings, of_secondary_failure
 from harness.diagnosis.headline import headline
@@ -27,7 +27,6 @@ from harness.shrinking.search import shrunk_directory
 from harness.storage import run_reader
 from harness.storage.redaction import Redactor
 from harness.storage.shrunk import read_shrunk
-from splitbrain_io.english import listing
 
 UNKNOWN_NEEDS = "unknown: no experiment has shown it"
 REASON = "REASON"
@@ -43,6 +42,8 @@ class Card(msgspec.Struct, kw_only=True):
     tone: str
     count: str = ""
     headline: str = ""
+    is_named_unlike: bool = False
+    """whether the headline names another anomaly than the title"""
     needs: str = ""
     note: str = ""
     link: str = ""
@@ -64,6 +65,7 @@ class FailureEvidence(NamedTuple):
     smallest: Path
     types: Sequence[Sequence[str]] | None = None
     """``needs`` as in ``Record.needs``"""
+    is_named_unlike: bool = False
 
     def blames(self, fault: str) -> bool:
         """Return whether the failure is known to need this type of fault, or the type of this variant."""
@@ -88,15 +90,20 @@ def evidence(
     found = FailureEvidence("", UNKNOWN_NEEDS, run)
     with suppress(UsageError, OSError):
         if failures := recorded_failures(run):
-            found = _of_smallest(run, failure or failures[0])
+            failure = failure or failures[0]
+            found = _of_smallest(run, failure)
+            found = found._replace(is_named_unlike=failure.is_named_unlike(found.headline or failure.title))
     if not all(had):
         needs = [[]]
     if needs is not None:
-        return found._replace(needs=_in_words(needs), types=needs)
+        return found._replace(needs=alternatives_in_words(needs), types=needs)
     for needed in found.types or ():
         for faults in had:
             if not _families(needed) <= _families(implied_by(faults)):
-                text = f"unknown: one run needs {listing(needed)}, but another had only {listing(faults)}"
+                text = (
+                    f"not always the same (one run needs {types_in_words(needed)}; "
+                    f"another failed without that, after {types_in_words(faults)})"
+                )
                 return found._replace(needs=text, types=None)
     return found
 
@@ -123,13 +130,13 @@ def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
     # Earlier releases did not record which faults had begun.
     faults = list(shown.faults) if shown and stored.summary.get("failures") else None
     if not has_faults or faults == []:
-        return FailureEvidence(sentence, _in_words([[]]), smallest, [[]])
+        return FailureEvidence(sentence, types_in_words([]), smallest, [[]])
     replayed = None if secondary else _needed_in_replays(case, faults)
     if replayed is not None:
-        return FailureEvidence(sentence, f"{_in_words([replayed])} (from replays)", smallest, [replayed])
+        return FailureEvidence(sentence, f"{types_in_words(replayed)} (from replays)", smallest, [replayed])
     if faults and case.is_smallest:
-        return FailureEvidence(sentence, f"{_in_words([faults])} (from shrinking)", smallest, [faults])
-    had = f" (this run had {listing(faults)})" if faults else ""
+        return FailureEvidence(sentence, f"{types_in_words(faults)} (from shrinking)", smallest, [faults])
+    had = f" (this run had {types_in_words(faults)})" if faults else ""
     return FailureEvidence(sentence, UNKNOWN_NEEDS + had, smallest)
 
 
@@ -151,10 +158,6 @@ def _needed_in_replays(case: Case, had: list[str] | None) -> list[str] | None:
         return experiments.remaining
     names = sorted({OF_STEP_FAULTS.get(name.removeprefix("step:"), name) for name in experiments.remaining})
     return names if _families(names) <= _families(had) else None
-
-
-def _in_words(needs: Sequence[Sequence[str]]) -> str:
-    return " or ".join(listing(types) or "no fault" for types in needs)
 
 
 def url(path: Path, pages: Path) -> str:

@@ -26,6 +26,7 @@ from harness.campaigns.output.markdown_summary import SUMMARY_FILE, summary
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.counts import anomaly_titles, has_keys, run_counts, runs_by_anomaly
 from harness.campaigns.results.hunt_coverage import Tried
+from harness.campaigns.results.recurrence import overlap_note
 from harness.diagnosis import prose
 from harness.errors import UsageError
 from harness.executing.entries import histograms
@@ -104,9 +105,10 @@ def campaign_report(folder: Path) -> Path:
     is_weak = conclusion.verdict == "valid" and having(limitations, Effect.INCONCLUSIVE)  # only before 0.10.0
     text = assets.render(
         "campaign.html.j2",
-        ("commands.js", "campaign.js"),
+        ("commands.js", "served.js", "campaign.js"),
         state=state,
         origin=origin(folder),
+        overlap=overlap_note(state.failures, state.tally),
         conclusion=conclusion,
         outcome=outcome(state),
         weakly=WEAKLY if is_weak else "",

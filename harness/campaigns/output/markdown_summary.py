@@ -14,6 +14,7 @@ from harness.campaigns.output.executions import Execution, executions
 from harness.campaigns.output.failure_cards import Card
 from harness.campaigns.output.fault_table import Cell, fault_table
 from harness.campaigns.results.campaign_limitations import limitations
+from harness.campaigns.results.recurrence import overlap_note
 from harness.diagnosis.prose import code_spans
 from harness.executing.entries.journal_entry import Entry, Figures, figures
 from harness.executing.entries.workload_totals import workload_lines
@@ -60,6 +61,8 @@ def summary(state: State, campaign: Path, failures: Sequence[Described]) -> str:
     word, reason = outcome(state)
     tally = state.tally
     totals = "; ".join(filter(None, (f"{count(tally.runs, 'run')}: {tally}", state.extent)))
+    if overlap := overlap_note(state.failures, tally):
+        totals += f". {overlap.removesuffix('.')}"
     lines = [
         f"# {escaped(state.name)}: {word.lower()}",
         "",

@@ -8,6 +8,7 @@ from typing import Literal, get_args
 import msgspec
 
 from harness.diagnosis.severity import is_late
+from harness.executing.entries.verdict_counts import RunTally
 from splitbrain_io.english import count
 
 Status = Literal["new", "returned", "again", "accepted", "untried", "gone"]
@@ -86,6 +87,15 @@ class Recurrence(msgspec.Struct, kw_only=True):
 def urgency(status: Recurrence) -> tuple[int, bool, int, str]:
     """Order failures by their state. Wrong results come before outages, and then frequent ones before rare ones."""
     return ORDER.index(status.state), is_late(status.sign), -status.runs, status.id
+
+
+def overlap_note(statuses: Iterable[Recurrence], tally: RunTally) -> str:
+    """Explain why the failures' runs are more than the failed runs; "" if they are not."""
+    counts = [status.runs for status in statuses if status.runs]
+    failed = tally.invalid + tally.accepted
+    if len(counts) < 2 or sum(counts) <= failed:
+        return ""
+    return f"A run can have several failures, so their counts add up to more than {failed:,}."
 
 
 def accepted_line(statuses: Iterable[Recurrence]) -> str:

@@ -61,6 +61,7 @@ def _card(decision: Decision, section: Section, finding: Finding, pages: Path) -
         tone=_tone(finding),
         count=finding.seen,
         headline=finding.symptom,
+        is_named_unlike=bool(finding.title and failure and failure.is_named_unlike(finding.symptom)),
         note=_note(finding),
         needs=found.needs,
         link=url(found.smallest / "report.html", pages) or url(run / "report.html", pages),

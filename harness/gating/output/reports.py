@@ -307,7 +307,7 @@ def html(decision: Decision, directory: Path) -> str:
     cards = failure_cards(decision, directory)
     return assets.render(
         "gate.html.j2",
-        ("commands.js",),
+        ("commands.js", "served.js"),
         decision=decision,
         origin=origin(directory),
         cards=cards,

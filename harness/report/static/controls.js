@@ -205,14 +205,7 @@ function listen() {
 }
 
 // If `splitbrain serve` shows this page, lead back to where its reader came from.
-function linkToStore() {
-  const top = location.pathname.match(/^\/[0-9a-f]{32}\/(?=store\/)/)?.[0];
-  if (!location.protocol.startsWith("http") || !top) return;
-  for (const [href, text] of [[top, "Store"], ["./", "Files"]]) $("served").append(" \u00b7 ", Object.assign(element("a", "", text), { href }));
-}
-
 async function begin() {
-  linkToStore();
   readColours();
   await followAddress();
   listen();

@@ -124,7 +124,7 @@ function write(g, text, x, y, { room = g.width - x, font = FONT, colour = ink.in
 function paintLabels(g) {
   const { c } = g;
   for (const { text, x, y, w, h, font, colour, badge, backed } of g.labels) {
-    if (backed) fill(g, ink.page, x - 1, y, w + 2, h, 0.88);
+    if (backed) fill(g, ink.page, x - 1, y, w + 2, h, 0.95);
     if (badge) {
       disc(g, ink.ink, x + BADGE / 2, y + h / 2, BADGE / 2);
       c.font = `700 ${SMALL}`;

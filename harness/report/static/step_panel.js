@@ -37,7 +37,8 @@ function callLine([depth, name, file, given, lines, result]) {
 function debuggerHelp(step) {
   if (!S.is_simulated || (S.has_states && !step.calls.length)) return [];
   if (!S.replay) return [element("p", "", "In your test, this gives the node just before the step:"), ...codeLines([`core = result.state("${step.node}", ${step.number - 1}); breakpoint()`])];
-  return [element("code", "line command", `${S.replay} `, element("span", "", `--break ${step.id}`))];
+  const command = element("code", "line command", `${S.replay} `, element("span", "", `--break ${step.id}`));
+  return [element("div", "copyable", command, Object.assign(element("button", "copy", "Copy"), { type: "button" }))];
 }
 
 const harmfulEdit = (step) => (step === S.blamed ? [element("pre", "harmful", S.blame.source), ...S.blame.details.map((text) => element("p", "", text))] : []);

@@ -90,7 +90,7 @@ function drawMessages(g) {
     arrow(g, isLost ? ink.proof : ink.ok, from, [g.x(entry.time), middles.get(entry.node)], { ...style, dash: isLost ? [3, 3] : [] });
     if (messages.length > NAMED_ARROWS_MAX) continue;
     const side = from[1] < middles.get(entry.node) ? -11 : 11;
-    const name = { font: SMALL, colour: isLost ? ink.proof : ink.soft, item: entryItem(D.records.entries.indexOf(entry)) };
+    const name = { font: SMALL, colour: isLost ? ink.proof : ink.soft, backed: true, item: entryItem(D.records.entries.indexOf(entry)) };
     write(g, entry.text.split(" (")[0], g.x(entry.time) + 3, middles.get(entry.node) + side, name);
   }
 }

@@ -168,7 +168,7 @@ function drawEntries(g, track, items) {
     const room = (items[n + 1] ? g.x(items[n + 1].start) : g.right) - box.x - 8;
     const colour = entry.look === "error" ? ink.proof : ink.soft;
     const isWorthReading = items.length <= LABELLED_MAX || entry.look === "error";
-    const style = { font: SMALL, colour, item };
+    const style = { font: SMALL, colour, backed: true, item };
     const y = track.y + track.height / 2;
     // An error that has no room after its mark may have some before it.
     const before = Math.min(box.x - (n ? g.x(items[n - 1].start) : g.left) - 8, 400);

@@ -128,8 +128,8 @@ def test_earlier_executions_of_a_hunt_count_its_short_runs(tmp_path):
     [
         ({}, "no experiment", []),
         ({"faults": [[]]}, "no fault", []),
-        ({"needs": [["kill"]]}, "<b>kill", ["kill"]),
-        ({"needs": [["kill"], ["disk:slow"]]}, "kill or disk:slow", ["kill", "disk"]),
+        ({"needs": [["kill"]]}, "<b>a kill", ["kill"]),
+        ({"needs": [["kill"], ["disk:slow"]]}, "a kill or a slow disk", ["kill", "disk"]),  # data
     ],
 )
 def test_only_a_fault_that_is_needed_is_blamed(tmp_path, status, needs, blamed):

@@ -134,9 +134,9 @@ def test_a_count_leads_to_its_runs_and_the_view_survives_going_back(page, tmp_pa
     for _ in range(2):
         page.click("#runs th:nth-child(5) button")
     page.click("nav a[href='#gate-h']")
+    before = page.eval("location.href")
     page.visit("about:blank")
-    before = page.call("Page.getNavigationHistory")["entries"][-2]
-    page.visit(before["url"])
+    page.visit(before)
     assert texts(page, "#runs [data-head=Seed]") == ["3", "2"]
     assert page.eval("document.getElementById('find').value") == "odd"
     chromium.quiet(page)

@@ -1,6 +1,7 @@
 """Living with the failures of a simulated protocol: listing, accepting and verifying them."""
 
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -147,3 +148,23 @@ def test_what_names_no_failure_is_refused(call):
     refused(call("known", "accept", "abcdef0", "--because", " "), "--because")
     refused(call("known", "accept", "abcdef0", "--because", "REASON"), "--because")
     refused(call("known", "verify", "abcdef0"), "no known failure")
+
+
+def test_a_regression_behind_another_failure_is_recorded(call, campaign):
+    campaign("second")
+    second = listed(call)["second"]["id"]
+    campaign()
+    assert call("known", "verify", second).code == 0
+    file = Path(f"splitbrain-known/{second}.yaml")
+    file.write_text(re.sub(r"\d{8}T\d{6}Z", "20200102T000000Z", file.read_text()))
+    [stored] = Path("store/known").glob("*/*/known.json")
+    stored.write_text(re.sub(r"\d{8}T\d{6}Z", "20200101T000000Z", stored.read_text()))
+    assert not listed(call)["second"]["returned"]
+
+    done = campaign("first", "second")
+    assert states() == ["new", "returned"]
+    assert listed(call)["second"]["returned"]
+    assert "regression" in call("known").out
+    run = next((done.directory / "runs").iterdir())
+    call("report", str(run))
+    assert f"known/{listed(call)['first']['id']}.html" in (run / "report.html").read_text()

@@ -177,7 +177,7 @@ class Audit:
         yield "the heading is not repeated", bool(told.name) or told.heading not in told.lead
         if "No wrong response" in told.details:
             yield told.details, not any(anomaly.get("op_indexes") for anomaly in self.anomalies)
-        if said := re.search(r"events show (\d+)", told.unlisted):
+        if said := re.search(r"summary lists (\d+)", told.unlisted):
             yield told.unlisted, int(said[1]) == sum("#fault" in event.link for event in told.events)
         yield from self._claims_about_responses(told)
 

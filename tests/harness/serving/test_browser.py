@@ -7,8 +7,11 @@ import threading
 import msgspec
 import pytest
 
+from harness.gating.output import reports
+from harness.gating.results.decision import Decision
 from harness.report import run_report
 from harness.serving.server import Server
+from tests.harness.campaigns.test_pages_in_browser import hunt_page
 from tests.harness.comparing.fake_campaigns import campaign, run
 from tests.harness.report import chromium, synthetic
 from tests.harness.serving import nights
@@ -70,11 +73,11 @@ def test_a_reader_gets_from_the_failures_to_a_history_and_a_hunt(page, tmp_path,
         server.catalogue.view(30)
         page.visit(server.url, 1280, 720)
         assert texts(page, "#pages small") == ["5", "3", "0", "100"]
-        assert texts(page, ".states b") == ["1 new", "1 returned", "1 open", "1 accepted", "1 fixed"]
-        page.click('.states [href="#returned"]')
+        assert texts(page, ".states b") == ["1 new", "1 regression", "1 open", "1 accepted", "1 fixed"]
+        page.click('.states [href="#regression"]')
         assert texts(page, "#failures .title") == ["Stale <read>"]
-        follow(page, '[data-state="returned"] .title')
-        assert texts(page, "#history tbody b") == ["Returned", "Verified as fixed", "First seen"]
+        follow(page, '[data-state="regression"] .title')
+        assert texts(page, "#history tbody b") == ["Regression", "Verified as fixed", "First seen"]
         assert texts(page, "#history .bars b") == ["20%", "0%", "10%"]
         assert "Skip the quorum" in texts(page, "#bisection")[0]
         follow(page, '#pages [href$="hunts.html"]')
@@ -86,6 +89,20 @@ def test_a_reader_gets_from_the_failures_to_a_history_and_a_hunt(page, tmp_path,
         assert page.errors == []
         page.visit("about:blank")
         server.shutdown()
+
+
+def test_reports_open_as_pages_and_lead_back(page, served, tmp_path) -> None:
+    gate, hunt = "store/gate/abc/20261122T120000Z-1", "store/hunt-raft/20261122T130000Z-1"
+    (tmp_path / gate).mkdir(parents=True)
+    reports.write(Decision(ref="main", base="a", head="b", is_dirty=False, command=""), tmp_path / gate)
+    hunt_page(tmp_path / hunt)
+    for directory in (gate, hunt, "store/raft/20261124T120000Z-7"):
+        page.visit(f"{served.url}{directory}/report.html", 1280, 500)
+        assert texts(page, "[data-served]")[0].endswith("All failures")
+        assert page.eval("document.querySelector('[data-served]').href") == served.url
+    assert "Linearizability" in texts(page, ".named")[0]
+    assert page.eval("document.querySelector('.again .copy').getBoundingClientRect().bottom <= innerHeight")
+    assert page.errors == []
 
 
 @pytest.mark.nightly
@@ -150,5 +167,5 @@ def test_a_report_works_as_from_disk(page, served) -> None:
     assert page.eval("splitbrain.ready.then(() => splitbrain.visibleOps().length)") > 10
     place = page.eval("document.querySelector('.place').textContent")
     assert place.startswith("raft, 2026-11-24 12:00 UTC")
-    assert page.eval("document.querySelector('#served a').checkVisibility()")
+    assert page.eval("document.querySelector('.served a').checkVisibility()")
     assert page.errors == []

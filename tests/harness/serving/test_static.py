@@ -33,7 +33,7 @@ def test_an_artifact_has_pages_whose_links_work_and_which_have_no_secret(call, t
         links = re.findall(r'<a [^>]*href="([^"#]+)"', text)
         assert links
         assert [link for link in links if not (page.parent / link).is_file()] == []
-    assert mentions((store / "index.html").read_text(), "REDACTED(API_TOKEN)", "1 returned", "1 accepted")
+    assert mentions((store / "index.html").read_text(), "REDACTED(API_TOKEN)", "1 regression", "1 accepted")
     assert foreign_entry(store) is None
 
 
