@@ -138,13 +138,7 @@ class RealQuestions:
         stated_fields = subject.choices.stated
         if "nodes" in space.system.run_defaults:
             stated_fields = stated_fields.union({"nodes"})
-        observed_failures = space.observed_failures if space.system.has_services else []
-        space_of_change = replace(
-            space,
-            base=subject.unmarked(space.base),
-            stated=stated_fields,
-            observed_failures=observed_failures,
-        )
+        space_of_change = replace(space, base=subject.unmarked(space.base), stated=stated_fields)
         return replace(prepared, space=space_of_change)
 
     def _find_workloads(self) -> Prepared:
@@ -153,6 +147,7 @@ class RealQuestions:
         A Compose stack is prepared on the change, because the faults are aimed at its current services and
         connections. The change is also used if preparing on the base fails, as when the base needs another
         command. Its client file can still choose that command by ``place.old_version``.
+        The hunt follows up the failures of a preparation only if they are the change's.
         """
         spec = self.subject.spec
         choices = self.subject.choices
@@ -162,7 +157,8 @@ class RealQuestions:
         if is_stack(spec) or self.subject.base is None:
             return prepare_on(spec, self._budget.until + FIRST_RUN_S)
         try:
-            return prepare_on(replace(spec, version=self.subject.base), self._budget.until)
+            prepared = prepare_on(replace(spec, version=self.subject.base), self._budget.until)
+            return replace(prepared, space=replace(prepared.space, observed_failures=[]))
         except UsageError as error:
             self._note_indented(one_line(f"trying the change, because this failed on the base: {error}"))
         if not choices.workloads:

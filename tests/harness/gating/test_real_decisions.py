@@ -10,9 +10,11 @@ from types import SimpleNamespace
 import pytest
 
 from checkers.result import Result
+from harness.campaigns.calibration.observed_failures import ObservedFailure
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.fault_types import types_in
 from harness.diagnosis.identity import Identity
+from harness.errors import UsageError
 from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding, Inquiry
@@ -276,6 +278,20 @@ def test_an_earlier_pair_counts_and_only_served_pairs_pass(figures, verdict):
     costs.add_pair(bench, asked.seed)
     assert costs.answer(asked, bench, {}).verdict == verdict
     assert [change.spec.seed - asked.seed for _, change in bench.without_faults] == [*range(costs.PAIRS_MIN)]
+
+
+@pytest.mark.parametrize("base_starts", [True, False])
+def test_the_hunt_follows_up_only_what_a_preparation_saw_on_the_change(base_starts, monkeypatch):
+    seen = [ObservedFailure(why="a stale read", spec=SPEC, history=[])]
+
+    def prepare(spec, *_, **__):
+        if spec.version and not base_starts:
+            raise UsageError("no node started")
+        return Prepared(SearchSpace(spec, ["g-set"], {}, observed_failures=seen))
+
+    monkeypatch.setattr("harness.gating.real.questions.prepare", prepare)
+    prepared = RealQuestions(Subject(SPEC, "/"), 1, Path(), [], str)._prepare_for_change()
+    assert prepared.space.observed_failures == ([] if base_starts else seen)
 
 
 @pytest.mark.parametrize(("limit", "ends"), [(40, True), (60, False)])
