@@ -58,7 +58,7 @@ def finding_of(attribution: Attribution, case: FailureCase, text: str = "") -> F
     elif finding.failure and not failure.is_accepted:
         finding.may_be_old = is_unconfirmed or not is_new
     finding.title = Redactor([case.run.directory]).text(failure.title)  # It may quote a node's error.
-    finding.seen = _seen(attribution, case)
+    finding.seen = _seen(attribution, case) + (", with repetitions" if case.total.rounds else "")
     finding.state = "accepted" if finding.accepted else _state(attribution, case)
     finding.needs, finding.faults = record.needs if record else None, [list(failure.faults)]
     finding.proof = _counts(attribution, case)

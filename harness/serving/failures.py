@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple, get_args
 
 from harness.failures.record import Record, Sample, Seen
+from harness.storage.bisection import Commit
 from harness.storage.gate_origin import GATES
 from harness.storage.store import when
 from splitbrain_io.english import count
@@ -89,6 +90,14 @@ class Failure(NamedTuple):
             return False
         before = (seen for seen in (record.first, *record.trend) if seen and seen.at <= record.decided.at)
         return any(seen.commit == record.bisection.bad.hash for seen in before)
+
+    @property
+    def culprit(self) -> Commit | None:
+        """The commit that brought it, if a bisection that still applies has found one."""
+        bisection = self.record.bisection
+        if bisection is None or bisection.outcome != "found" or self.is_bisection_outdated:
+            return None
+        return bisection.suspects[0]
 
     @property
     def trend(self) -> list[Sample]:

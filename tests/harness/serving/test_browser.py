@@ -76,6 +76,7 @@ def test_a_reader_gets_from_the_failures_to_a_history_and_a_hunt(page, tmp_path,
         assert texts(page, ".states b") == ["1 new", "1 regression", "1 open", "1 accepted", "1 fixed"]
         page.click('.states [href="#regression"]')
         assert texts(page, "#failures .title") == ["Stale <read>"]
+        assert "Bisected to bbbbbbb" in texts(page, '[data-head="First seen"]')[0]
         follow(page, '[data-state="regression"] .title')
         assert texts(page, "#history tbody b") == ["Regression", "Verified as fixed", "First seen"]
         assert texts(page, "#history .bars b") == ["20%", "0%", "10%"]
