@@ -162,6 +162,7 @@ class CampaignFailures:
             of_runs=self.sightings.runs[sighted.system],
             faults=[run.faults for run in sighted.examples],
             key=failure.key,
+            is_liveness=example is not None and example.sign == failure.sign and example.is_liveness,
         )
         if record is not None:
             status.state = _STATE_IF_SEEN[record.state]

@@ -32,6 +32,7 @@ def earlier_failures(
         status = status_of(identity.sign)
         status.key, status.description, status.folder = identity.key, identity.title, own[0].folder
         status.system, status.workload = own[0].system, own[0].workload
+        status.is_liveness = own[0].sign == identity.sign and own[0].is_liveness
         status.runs = run_counts(own, ShortRuns() if short else None).runs + short_runs.pop(identity.sign, 0)
         failures.append(status)
     listed = {status.sign for status in failures}

@@ -57,6 +57,8 @@ class Recurrence(msgspec.Struct, kw_only=True):
     """Its runs with the fewest types of faults had these."""
     key: str = ""
     """This is ``Identity.key``. It stands in for the ``id`` that the failures of earlier releases lack."""
+    is_liveness: bool = False
+    """Its run says that something came late or never. The ``sign`` of a user's checker does not tell that."""
 
     @property
     def is_seen(self) -> bool:
@@ -86,7 +88,7 @@ class Recurrence(msgspec.Struct, kw_only=True):
 
 def urgency(status: Recurrence) -> tuple[int, bool, int, str]:
     """Order failures by their state. Wrong results come before outages, and then frequent ones before rare ones."""
-    return ORDER.index(status.state), is_late(status.sign), -status.runs, status.id
+    return ORDER.index(status.state), status.is_liveness or is_late(status.sign), -status.runs, status.id
 
 
 def overlap_note(statuses: Iterable[Recurrence], tally: RunTally) -> str:
