@@ -221,6 +221,9 @@ def test_the_artifact_and_the_summary_have_no_secret_and_no_name_that_github_rej
     uploaded = {
         str(file.relative_to(artifact)): file.read_text() for file in artifact.rglob("*") if file.is_file()
     }
+    pages = {name: uploaded.pop(name) for name in [*uploaded] if name.endswith(".html")}
+    assert f"{store}/hunts.html" in pages
+    assert not any("Inv3nted1" in page for page in pages.values())
     assert uploaded == dict.fromkeys(
         [f"{node}/stderr.log", "summary.md", "junit.xml"], "up REDACTED(API_TOKEN)\n"
     )

@@ -22,6 +22,7 @@ exempt:
   lost quorum: alone measures quorum_recovery
   growing state: defines the released metrics of a large state
   partition: alone measures convergence and repair_bytes
+  partial partition: alone measures leader_changes
   small limits: alone measures snapshot_bytes if the default limits cause no snapshot, as in Raft
   large-values: is all that the released field large_values adds to a hunt
 

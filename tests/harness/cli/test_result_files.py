@@ -56,7 +56,13 @@ def error() -> dict[str, str]:
 @contextmanager
 def running(*words: str, until: Callable[[], object], **streams) -> Iterator[subprocess.Popen]:
     streams = streams or {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    with subprocess.Popen([*COMMAND, *words, *FILES], process_group=0, **streams) as process:
+    command = [*COMMAND, *words, *FILES]
+    ignoring = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # Under nohup, the command would ignore it too.
+    try:
+        process = subprocess.Popen(command, process_group=0, **streams)
+    finally:
+        signal.signal(signal.SIGHUP, ignoring)
+    with process:
         try:
             deadline = time.monotonic() + 120
             while not until():

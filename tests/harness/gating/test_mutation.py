@@ -9,8 +9,6 @@ import pytest
 
 from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.gating.answers import SourceRange
-from harness.gating.output import reports
-from harness.gating.results.decision import Decision
 from harness.gating.simulated.mutation import scheduling, search, worker
 from harness.gating.simulated.mutation.operators import mutants_of
 from harness.gating.simulated.mutation.outcomes import MutantState
@@ -18,6 +16,7 @@ from harness.gating.simulated.mutation.selection import Target, of_protocol
 from harness.gating.simulated.mutation.survey import shuffled
 from harness.hunting.search_space.space import search_space
 from harness.planning.spec import RunSpec
+from harness.serving.executions import GateReader
 from harness.sim.probes import probing
 from harness.sim.triggers import Sightings
 from tests.command_line import refused
@@ -138,12 +137,13 @@ def test_an_error_in_a_replay_counts_only_if_the_mutant_causes_it(tmp_path, monk
 
 
 def test_a_gate_that_was_stored_before_mutants_still_opens(tmp_path):
-    section = {"protocol": "", "question": "Was the change tested?", "answer": {"summary": "All ran."}}
+    section = {"protocol": "raft", "question": "Was the change tested?", "answer": {"summary": "All ran."}}
     stored = {"format": 1, "ref": "a", "base": "b", "head": "c", "is_dirty": False, "command": ""}
-    decision = msgspec.convert({**stored, "sections": [section]}, Decision)
-    assert decision.sections[0].word == "passed"
-    assert "All ran." in reports.write(decision, tmp_path).read_text()
-    assert section["question"] in reports.junit(decision)
+    (tmp_path / "gate.json").write_bytes(msgspec.json.encode({**stored, "sections": [section]}))
+    (tmp_path / "summary.md").write_text("## Passed\n")
+    reader = GateReader(tmp_path, "gate")
+    reader.refresh()
+    assert (reader.shown.result, reader.shown.run_summaries) == ("passed", ["All ran."])
 
 
 @pytest.mark.nightly
