@@ -23,7 +23,7 @@ def test_lists_show_its_meaning_and_put_liveness_last(call, tmp_path):
     assert call("run", str(campaign), "--no-shrink", "--jobs", "1").code == 1
     journal = next(tmp_path.rglob("runs.jsonl"))
     page = journal.with_name("report.html").read_text()
-    assert page.index("was oversold") < page.index("was tardy")
+    assert page.index("<h3>It was oversold") < page.index("<h3>It was tardy")
     run = msgspec.json.decode(journal.read_bytes().splitlines()[-1], type=Entry)
     assert of_entry(run, "own", "").meaning == "it was oversold"
     assert of_folder(journal.parent / run.folder, "own", "").meaning == "it was oversold"
