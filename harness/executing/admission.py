@@ -60,6 +60,8 @@ class Ticket:
     is_measured: bool = True
     is_shared: bool = False
     """Several clusters have run at once, one of them of this ticket."""
+    was_saturated: bool = False
+    """One of those took all the CPU time that it got, so the others would have starved however few they were."""
 
     @property
     def is_simulated(self) -> bool:
@@ -196,8 +198,10 @@ class Admission:
         ticket.is_measured = bool(self.capacity.similar_uses(spec))
         tickets = self._running_like(ticket)
         if sum(each.size for each in tickets) > 1:
+            is_saturated = self.is_saturated
             for each in tickets:
                 each.is_shared = True
+                each.was_saturated |= is_saturated
         self._last_start = self._machine.now()
         if spec.traits.can_starve:
             self._next_start = self._last_start + ticket.size * self._gap_s(spec) / self.capacity.machines
@@ -245,7 +249,7 @@ class Admission:
         """Note what one of a ticket's runs has used."""
         with self._changed:
             self.capacity.add_use(spec, use)
-            if ticket.is_shared and not saturates(spec):
+            if ticket.is_shared and not ticket.was_saturated:
                 self.capacity.adapt(was_starved=use.is_starved)
 
     def halve(self, ticket: Ticket) -> bool:

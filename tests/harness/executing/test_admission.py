@@ -179,3 +179,15 @@ def test_a_search_pauses_for_a_confirmation(priority, has_room):
 @pytest.mark.parametrize(("cpu_s", "displaced_s"), [(1, 0), (5, 0), (20, 30)])
 def test_a_heavy_run_takes_the_time_of_other_clusters(cpu_s, displaced_s):
     assert ScriptedMachine(2, clusters=4).admission.displaced_s(SPEC, Use(10, cpu_s, 100)) == displaced_s
+
+
+@pytest.mark.parametrize(("rate", "is_lowered"), [(SPEC.rate, True), (UNLIMITED_RATE, False)])
+def test_starvation_beside_a_load_run_does_not_lower_the_share(rate, is_lowered):
+    machine = ScriptedMachine(4)
+    admission, ticket = machine.admission, Ticket([SPEC])
+    before = admission.capacity.cores_if_idle
+    assert admission.try_admit(ticket)
+    machine.time_s += 10
+    assert admission.try_admit(Ticket([replace(SPEC, rate=rate)]))
+    admission.learn(ticket, SPEC, Use(20, 5, 100, starved_s=20))
+    assert (admission.capacity.cores_if_idle < before) == is_lowered
