@@ -160,13 +160,14 @@ class Capacity:
         """How many CPUs the clusters may use now.
 
         Whatever the CPUs have lately done beyond the clusters' estimated needs is deducted. That may be other
-        programs, a container engine, or clusters that need more than was thought.
+        programs, a container engine, or clusters that need more than was thought. If they have done less, as when
+        brief runs have made clusters seem as costly as their starts, the difference is added.
         """
         if (window := self._window()) is None:
             return self.cores_if_idle
         reserve = (1 - self._share) * self.cores
         available = window.idle + window.needed - reserve
-        return min(self.cores_if_idle, max(BUSY_SHARE * self.cores_if_idle, available))
+        return max(BUSY_SHARE * self.cores_if_idle, available)
 
     def bears_growth(self, factor: float) -> bool:
         """Return whether the CPUs would be within their share if all their recent work grew by this factor."""

@@ -191,3 +191,9 @@ def test_starvation_beside_a_load_run_does_not_lower_the_share(rate, is_lowered)
     assert admission.try_admit(Ticket([replace(SPEC, rate=rate)]))
     admission.learn(ticket, SPEC, Use(20, 5, 100, starved_s=20))
     assert (admission.capacity.cores_if_idle < before) == is_lowered
+
+
+def test_long_runs_fill_the_machine_although_brief_ones_were_costly():
+    machine = ScriptedMachine(4).play(30, (replace(SPEC, time_limit=5), 0.8))
+    machine.play(90, (replace(SPEC, time_limit=100), 0.2))
+    assert 2 < machine.loads[-1] < 3.5
