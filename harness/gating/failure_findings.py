@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import Attribution, FailureCase
 from harness.gating.results.failed_runs import SUBJECT, finding_of_run
-from harness.gating.rounds import BASE, CHANGE, MIXED
+from harness.gating.rounds import BASE, CHANGE, MIXED, ROUNDS_MIN
 from harness.gating.versions.changed_files import IGNORED_FILE
 from harness.limitations import Kind, Limitation
 from harness.storage.redaction import Redactor
@@ -56,7 +56,8 @@ def finding_of(attribution: Attribution, case: FailureCase, text: str = "") -> F
     if record and failure.is_accepted and not is_new:
         finding.accepted = record.because
     elif finding.failure and not failure.is_accepted:
-        finding.may_be_old = is_unconfirmed or not is_new
+        was_hardly_compared = not attribution.backend.is_exact and 0 < case.total.rounds < ROUNDS_MIN
+        finding.may_be_old = is_unconfirmed or was_hardly_compared or not is_new
     finding.title = Redactor([case.run.directory]).text(failure.title)  # It may quote a node's error.
     finding.seen = _seen(attribution, case) + (", with repetitions" if case.total.rounds else "")
     finding.state = "accepted" if finding.accepted else _state(attribution, case)

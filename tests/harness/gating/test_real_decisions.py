@@ -98,6 +98,13 @@ def attributed(bench):
     return answer
 
 
+@pytest.mark.parametrize(("runs", "may_be_old"), [(2, True), (math.inf, False)])
+def test_a_failure_may_be_accepted_as_old_if_the_base_was_hardly_asked(runs, may_be_old):
+    [finding] = attributed(bench_of(failing(change="L"), runs)).findings
+    assert finding.stops
+    assert finding.may_be_old == may_be_old
+
+
 def inquiry(until=math.inf):
     return Inquiry(SPEC, "/", 1, 1, Path(), until, str)
 
