@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from typing import Literal, get_args
 
 import msgspec
@@ -26,6 +27,7 @@ WORDS: dict[Status, str] = {
 }
 STATE_WORDS: dict[Status, str] = WORDS | {"new": "new", "again": "open", "accepted": "accepted"}
 """Pages show these beside a failure's title."""
+REGRESSION = STATE_WORDS["returned"]
 
 
 class Recurrence(msgspec.Struct, kw_only=True):
@@ -110,23 +112,34 @@ def accepted_line(statuses: Iterable[Recurrence]) -> str:
     return f"accepted: {', '.join(named)}" if named else ""
 
 
-def _by_state(statuses: Iterable[Recurrence]) -> str:
-    states = [status.state for status in statuses]
-    counts = {state: f"{states.count(state)} {STATE_WORDS[state]}" for state in ORDER if state in states}
-    if "returned" in counts:
-        counts["returned"] = count(states.count("returned"), "regression")
-    return ", ".join(counts.values())
+def _state_words(statuses: Iterable[Recurrence]) -> list[str]:
+    return [STATE_WORDS[state] for state in sorted((status.state for status in statuses), key=ORDER.index)]
+
+
+def _by_state(states: Iterable[str]) -> str:
+    return ", ".join(
+        count(number, state) if state == REGRESSION else f"{number} {state}"
+        for state, number in Counter(states).items()
+    )
 
 
 def failing_counts(statuses: Iterable[Recurrence]) -> str:
     """Count the failures that fail a campaign, as in ``2 new, 1 regression``."""
-    return _by_state(status for status in statuses if status.is_failing)
+    return _by_state(_state_words(status for status in statuses if status.is_failing))
 
 
 def failure_count(statuses: Iterable[Recurrence]) -> str:
-    """Count the failures that were seen, as in ``3 failures: 2 new, 1 accepted``; "" if there are none."""
-    seen = [status for status in statuses if status.is_seen]
-    states = {status.state for status in seen}
-    if len(states) == 1:
-        return count(len(seen), WORDS[states.pop()])
-    return f"{count(len(seen), 'failure')}: {_by_state(seen)}" if seen else ""
+    """Count the failures that a campaign has seen."""
+    return count_by_state(_state_words(status for status in statuses if status.is_seen))
+
+
+def count_by_state(states: Sequence[str]) -> str:
+    """Count failures by the words for their states, as in ``3 failures: 2 new, 1 accepted``; "" if there are none."""
+    match list(set(states)):
+        case []:
+            return ""
+        case [state] if state == REGRESSION:
+            return count(len(states), state)
+        case ["new" | "open" | "accepted" | "undecided" as state]:
+            return count(len(states), f"{state} failure")
+    return f"{count(len(states), 'failure')}: {_by_state(states)}"

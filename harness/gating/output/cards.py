@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -16,7 +15,6 @@ from harness.gating.output import summary
 from harness.gating.results.decision import Decision, Section
 from harness.report.commands import Command, run_command
 from harness.running.replay import recorded_failures
-from splitbrain_io.english import count
 
 
 class Shown(NamedTuple):
@@ -36,15 +34,6 @@ def failure_cards(decision: Decision, pages: Path) -> list[Shown]:
         if finding.run and finding.symptom and name not in cards:
             cards[name] = Shown(_card(decision, section, finding, pages), section, finding)
     return list(cards.values())
-
-
-def count_in_words(cards: list[Shown]) -> str:
-    """Count the failures by their states, as in ``3 failures: 1 new, 2 accepted``."""
-    states = Counter(shown.card.state for shown in cards)
-    if set(states) in ({"new"}, {"accepted"}, {"undecided"}):
-        return count(len(cards), f"{cards[0].card.state} failure")
-    by_state = ", ".join(f"{number} {state}" for state, number in states.items())
-    return f"{count(len(cards), 'failure')}: {by_state}"
 
 
 def _card(decision: Decision, section: Section, finding: Finding, pages: Path) -> Card:

@@ -11,9 +11,10 @@ import msgspec
 
 from harness.campaigns.output.failure_cards import url
 from harness.campaigns.output.markdown_summary import code, escaped, with_code
+from harness.campaigns.results.recurrence import count_by_state
 from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary
-from harness.gating.output.cards import count_in_words, failure_cards
+from harness.gating.output.cards import failure_cards
 from harness.gating.output.summary import Point, actions, heading, single_line, worst_first
 from harness.gating.results import skipped
 from harness.gating.results.decision import ANNOTATIONS_MAX, EXERCISED, Decision, Section
@@ -311,7 +312,7 @@ def html(decision: Decision, directory: Path) -> str:
         decision=decision,
         origin=origin(directory),
         cards=cards,
-        failure_count=count_in_words(cards),
+        failure_count=count_by_state([shown.card.state for shown in cards]),
         link=lambda page: url(Path(page), directory),
         asked=asked,
         outcome=_outcome,

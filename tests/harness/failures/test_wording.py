@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.campaigns.results.recurrence import Recurrence, overlap_note
+from harness.campaigns.results.recurrence import Recurrence, count_by_state, overlap_note
 from harness.diagnosis import prose
 from harness.diagnosis.fault_types import alternatives_in_words
 from harness.diagnosis.identity import ANY_INVARIANT, Identity
@@ -49,3 +49,17 @@ def test_only_a_wrong_result_can_be_named_unlike_its_run():
 def test_texts_are_cut_between_words():
     assert prose.cut("got Put from n0", 11) == "got Put \u2026"
     assert prose.without_middle("alpha beta gamma omega", 16) == "alpha \u2026 omega"
+
+
+@pytest.mark.parametrize(
+    ("states", "words"),
+    [
+        ([], ""),
+        (["new", "new"], "2 new failures"),
+        (["regression"], "1 regression"),
+        (["more frequent"], "1 failure: 1 more frequent"),
+        (["regression", "regression", "accepted"], "3 failures: 2 regressions, 1 accepted"),
+    ],
+)
+def test_gates_and_campaigns_count_failures_alike(states, words):
+    assert count_by_state(states) == words
