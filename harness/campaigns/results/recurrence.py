@@ -95,9 +95,11 @@ def urgency(status: Recurrence) -> tuple[int, bool, int, str]:
 
 def overlap_note(statuses: Iterable[Recurrence], tally: RunTally) -> str:
     """Explain why the failures' runs are more than the failed runs; "" if they are not."""
-    counts = [status.runs for status in statuses if status.runs]
+    seen = [status for status in statuses if status.runs]
     failed = tally.invalid + tally.accepted
-    if len(counts) < 2 or sum(counts) <= failed:
+    # A failure's runs include baselines, which the tally leaves out.
+    baselines = max(0, sum({status.system: status.of_runs for status in seen}.values()) - tally.runs)
+    if len(seen) < 2 or sum(status.runs for status in seen) <= failed + baselines:
         return ""
     return f"A run can have several failures, so their counts add up to more than {failed:,}."
 

@@ -63,3 +63,11 @@ def test_texts_are_cut_between_words():
 )
 def test_gates_and_campaigns_count_failures_alike(states, words):
     assert count_by_state(states) == words
+
+
+def test_a_failed_baseline_is_not_taken_for_a_run_with_several_failures():
+    statuses = [
+        Recurrence(state="new", sign="a:b", system="", workload="", runs=n, of_runs=3) for n in (1, 2)
+    ]
+    assert not overlap_note(statuses, RunTally(invalid=2))
+    assert overlap_note([*statuses, statuses[0]], RunTally(invalid=2))
