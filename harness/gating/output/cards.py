@@ -86,7 +86,7 @@ def _ways_to_accept(section: Section, finding: Finding, run: Path, pages: Path) 
     ]
     return [
         replace(accept_command(finding.failure, run, pages), label=action.label)
-        if action.text.startswith("splitbrain known accept")
+        if action.label in (summary.ACCEPT_IF_OLDER, summary.ACCEPT_UNTIL_FIXED)
         else Command(*action)
         for action in actions
     ]

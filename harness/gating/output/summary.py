@@ -28,6 +28,8 @@ SKIPPED_FILES_MAX = 10
 """If nothing was run, the summary names at most this many of the changed files."""
 
 # These labels introduce the commands for a failed run.
+ACCEPT_IF_OLDER = "If it is older than the change, accept it"
+ACCEPT_UNTIL_FIXED = "Until it is fixed, accept it"
 REPLAY = "Replay it"
 CONFIRM = "Confirm a fix"
 
@@ -272,8 +274,8 @@ def _acceptance_action(section: Section, finding: Finding) -> Iterator[Action]:
     elif finding.may_be_old:
         _run, *store = shlex.split(run_argument(Path(finding.run)))
         arguments = shlex.join([finding.failure, *store, "--because", acceptance.PLACEHOLDER])
-        label = "If it is older than the change" if finding.stops else "Until it is fixed"
-        yield Action(f"{label}, accept it", f"splitbrain known accept {arguments}")
+        label = ACCEPT_IF_OLDER if finding.stops else ACCEPT_UNTIL_FIXED
+        yield Action(label, f"splitbrain known accept {arguments}")
 
 
 def worst_first(section: Section) -> list[Finding]:
