@@ -1,4 +1,4 @@
-"""An adapter for kvd.py, which must be in the current directory (docs/your-system.md)."""
+"""An adapter for kvd.py, which must be in the current directory (docs/client-reference.md)."""
 
 import sys
 from pathlib import Path

@@ -9,7 +9,7 @@
         def close(self): ...
 
 harness/systems/user_client.py runs the ``Client``. The file may also define blocking hook functions, which are listed
-in docs/your-system.md.
+in docs/client-reference.md.
 """
 
 from __future__ import annotations

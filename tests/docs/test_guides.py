@@ -18,7 +18,6 @@ from tests.sample_size import sized
     "page",
     [
         "checkers.md",
-        "concepts.md",
         "failures.md",
         "hunting.md",
         "liveness.md",

@@ -16,6 +16,6 @@ from tests.sample_size import sized
 def test_the_page_word_for_word(tmp_path: Path, call: Call) -> None:
     pages.write("your-system.md", tmp_path)
     try:
-        assert pages.follow("your-system.md", tmp_path, sized(call, None)) == 10
+        assert pages.follow("your-system.md", tmp_path, sized(call, None)) == 9
     finally:
         Supervised(tmp_path / "store/clusters/play").down()
