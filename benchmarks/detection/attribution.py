@@ -25,8 +25,8 @@ from harness.gating.attribution import Attribution
 from harness.gating.budget import Budget
 from harness.gating.failure_findings import report_cases
 from harness.gating.known_failures import BaseHistory, KnownFailures
+from harness.gating.real.executing.repetitions import RealBackend
 from harness.gating.real.executing.runs import RealRun, Runs
-from harness.gating.real.failures.repetitions import RealBackend
 from harness.gating.real.versions.system_and_budget import MINUTES, Subject
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
@@ -72,6 +72,8 @@ SITUATIONS = (
     Situation(0, 0.02, is_accepted=True, accepted_needs="power-loss"),
     Situation(0.1, 0.5),
     *(Situation(rate, 1) for rate in (0.3, 0.5)),
+    Situation(0.3, 0.3, is_accepted=True),
+    Situation(0.05, 0.9, is_accepted=True),
 )
 
 

@@ -171,7 +171,7 @@ def accepted(bug: Bug, key: str, seconds: float) -> Record:
         directories = {failure.id: run.directory for failure in failures} | directories
     file = bug.directory / f"accepted-{next(iter(directories))}.json"
     if not file.exists():
-        sightings.remember(directories)
+        sightings.remember(directories, bug.directory, None)
         [record] = known.records.values()
         assert record.reproducer is not None
         with tempfile.TemporaryDirectory() as directory, Executor(1) as executor:

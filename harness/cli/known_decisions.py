@@ -47,10 +47,11 @@ def accept(store: Store, names: Sequence[str], because: str, minutes: float) -> 
                 raise UsageError(
                     f"known accept: {record.id} is of an earlier release; let a hunt retry it first"
                 )
+            _say_others(known, record, trials, search.results)
             other = split_off(known, record)
             record.state, record.because, record.decided = "accepted", because, _now(spec)
         file = known.commit(record)
-        say(f"needs: {record.needs_in_words} ({count(search.runs, 'run')})")
+        say(f"needs: {record.needs_in_words} ({count(len(search.results), 'run')})")
         further = [anomaly for anomaly in record.anomalies if anomaly != record.key]
         if further and not record.key.startswith("crash: "):
             say_lines([f"covers: {', '.join(further)}"])
@@ -67,6 +68,7 @@ def accept(store: Store, names: Sequence[str], because: str, minutes: float) -> 
                 f"runs without those faults, such as one with {faults}, are now the open failure {other.id}",
                 "yellow",
             )
+            say(f"next: if that is the same bug, splitbrain known accept {other.id} --because REASON")
     return OK
 
 

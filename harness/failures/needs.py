@@ -1,8 +1,9 @@
 """Finds out by experiments which types of faults a failure needs.
 
 A set of types suffices if a run that had only those has shown the failure. Types are removed from the reproducer for
-as long as the failure still occurs. Related types are then tried in place of the remaining ones. A set that is missed
-makes the failure cover fewer runs, and never more.
+as long as the failure still occurs. Related types are then tried in place of the remaining ones, and a run that found
+the failure after only such types counts as one of those experiments. A set that is missed makes the failure cover
+fewer runs, and never more.
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ from itertools import batched
 from msgspec.structs import replace
 
 from harness.diagnosis.fault_types import types_in
-from harness.diagnosis.identity import Identity
 from harness.errors import HarnessError, UsageError
 from harness.failures.known import Known, shown_in
 from harness.failures.record import Example, Record, Reproducer, with_fewest_faults
-from harness.failures.repeating import Trials, attempt
+from harness.failures.repeating import Trial, Trials, attempt
 from harness.failures.sightings import reproducer_in
-from harness.failures.varied_schedules import with_only, with_related, with_schedule
+from harness.failures.stronger_schedules import with_repeated_faults
+from harness.failures.varied_schedules import related_to, with_only, with_related, with_schedule
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.shrinking.search import shrink
@@ -42,11 +43,11 @@ class NeedsSearch:
         self._record = trials.record
         self._spec = spec
         self._note = note
-        self.runs = 0
+        self.results: list[Trial] = []
         self.has_recurred = False
 
     def run(self, *, is_brief: bool = False) -> None:
-        """Set the failure's needs. If it does not recur, they are all the faults of its reproducer.
+        """Set the failure's needs. If it does not recur, they begin with all the faults of its reproducer.
 
         A search that ``is_brief`` repeats the reproducer only until it fails, and tries no related faults.
         """
@@ -58,19 +59,22 @@ class NeedsSearch:
         spec = with_schedule(spec)
         best = self._measure(spec, 1 if is_brief else RATE_RUNS[spec.simulated])
         self.has_recurred = best is not None
-        if best is None:
-            record.needs = [record.reproducer.faults]
-            return
-        while best.faults and (smaller := self._with_fewer_types(best)):
+        while best and best.faults and (smaller := self._with_fewer_types(best)):
             best = smaller
-        if is_brief:
-            record.needs = [best.faults]
-            return
+        found = [best or Example(spec, record.reproducer.faults)]
+        if not is_brief:
+            related = related_to(found[0].faults)
+            found += [example for example in record.examples if related_to(example.faults) == related]
+            found += self._with_related_types(best) if best else []
+        record.needs = [example.faults for example in with_fewest_faults(found)]
+
+    def _with_related_types(self, best: Example) -> list[Example]:
+        """Try related types in place of the needed ones. Real clusters get few runs, so each has them repeatedly."""
         self._note(f"it follows {listing(best.faults) or 'no fault'}; trying related faults")
-        related = self._shown_by(list(with_related(best.spec, best.faults)), is_one_enough=False)
-        if spec.simulated:
-            related += self._in_whole_runs(best.faults)
-        record.needs = [example.faults for example in with_fewest_faults([best, *related])]
+        specs = list(with_related(best.spec, best.faults))
+        if best.spec.simulated:
+            return self._shown_by(specs, is_one_enough=False) + self._in_whole_runs(best.faults)
+        return self._shown_by([with_repeated_faults(spec) for spec in specs], is_one_enough=False)
 
     def _in_whole_runs(self, needed: list[str]) -> list[Example]:
         """Repeat runs that found the failure with only the faults that it needs, and then with related ones.
@@ -114,7 +118,7 @@ class NeedsSearch:
             if trials.is_over or (shown and numbers[0] >= runs_min):
                 break
             for number, trial in zip(numbers, trials.run([attempt(spec, n) for n in numbers]), strict=True):
-                shown += self._examples(trial.spec, trial.failures)
+                shown += self._examples(trial)
                 is_exact = number == 0 and (spec.simulated or spec.traits.has_seeded_timing)
                 runs += trial.result != "unclear" and not is_exact
                 failed += trial.result == "shown" and not is_exact
@@ -141,20 +145,20 @@ class NeedsSearch:
             at_once = trials.at_once(waiting[0][0])
             batch, waiting = waiting[:at_once], waiting[at_once:]
             for (spec, _), trial in zip(batch, trials.run([attempt(*one) for one in batch]), strict=True):
-                if found := self._examples(trial.spec, trial.failures):
+                if found := self._examples(trial):
                     shown += found
                     waiting = [one for one in waiting if one[0] is not spec]
         return shown
 
-    def _examples(self, spec: RunSpec, failures: Sequence[Identity]) -> list[Example]:
+    def _examples(self, trial: Trial) -> list[Example]:
         """Count a run, and return it as an example if it has the failure."""
-        self.runs += 1
+        self.results.append(trial)
         record = self._record
-        own = [failure for failure in failures if failure.id == record.id]
+        own = [failure for failure in trial.failures if failure.id == record.id]
         record.anomalies = list(
             dict.fromkeys([*record.anomalies, *(a for one in own for a in one.consequences)])
         )
-        return [Example(spec, list(failure.faults)) for failure in own]
+        return [Example(trial.spec, list(failure.faults)) for failure in own]
 
 
 def split_off(known: Known, record: Record) -> Record | None:

@@ -20,8 +20,8 @@ Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
 ID_DIGITS = 7
 EXAMPLES_MAX = 12
 TREND_MAX = 100
-INCLUDE_A_KILL = frozenset({"power-loss", CRASH_POINT, "second-failure"})
-"""A run with one of these faults has had a kill too."""
+INCLUDE_A_KILL = frozenset({"kill", "power-loss", CRASH_POINT, "second-failure"})
+"""A run with one of these faults has had a kill, which may have hit any crash point by chance."""
 MISSED = 0.05
 """A failure counts as absent if so many runs of its reproducer have passed that this is the chance of missing it."""
 CLEARING_RUNS_MIN, CLEARING_RUNS_MAX = 3, 100_000
@@ -174,7 +174,7 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 def implied_by(faults: Collection[str]) -> set[str]:
     """Return these types of faults, and those that they include."""
-    had = {*faults, "kill"} if INCLUDE_A_KILL.intersection(faults) else set(faults)
+    had = {*faults, "kill", CRASH_POINT} if INCLUDE_A_KILL.intersection(faults) else set(faults)
     return had | {"restart"} if "upgrade" in had else had
 
 

@@ -55,6 +55,11 @@ def _with_steps_of(fault: Fault, allowed: Collection[str]) -> Fault:
     return replace(fault, steps=tuple(step for step in fault.steps if OF_STEPS.get(step.do, "") in allowed))
 
 
+def related_to(types: Collection[str]) -> set[str]:
+    """Return these types of faults, and those that do similar things."""
+    return set(types).union(*(group for group in RELATED if set(group) & set(types)))
+
+
 def with_related(spec: RunSpec, needed: Collection[str]) -> Iterator[RunSpec]:
     """Yield the runs in which a related type has taken the place of a ``needed`` one, as far as the system has it."""
     for old in needed:

@@ -180,8 +180,9 @@ class KnownFailures:
         self._reload_histories()
         sightings = Sightings(self.known)
         sightings.runs[self.system] = runs
+        examples_before = {}
         for failure, spec, _, failed_runs, is_on_base in seen:
-            self.open(failure, spec, is_on_base=is_on_base)
+            examples_before[failure.id] = self.open(failure, spec, is_on_base=is_on_base).examples
             sightings.add(self.system, self._in_working_tree(spec), [_without_upgrade(failure)], failed_runs)
         directories = {sighting.failure.id: sighting.directory for sighting in seen if sighting.directory}
         sightings.remember(directories, gate, project_commit.tested_by(self.setup))
@@ -189,7 +190,9 @@ class KnownFailures:
             record = self.known.records[sighting.failure.id]
             if record.state == "open" and record.reproducer:
                 record.reproducer.spec = self._in_working_tree(record.reproducer.spec)
-            if record.last and sighting.is_on_base:
+            if not sighting.is_on_base:  # A change that was stopped must not widen what the failure needs.
+                record.examples = examples_before[record.id]
+            elif record.last:
                 faults = self.faults_on_base.get(record.id)
                 on_base = Seen(record.last.at, self._history.commit, record.last.run, faults=faults)
                 record.first = on_base if record.first == record.last else record.first

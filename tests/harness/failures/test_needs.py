@@ -94,6 +94,27 @@ def test_related_faults_are_also_tried_in_the_runs_that_found_the_failure(exampl
     assert trials.record.needs == needs
 
 
+@pytest.mark.parametrize("recurs", [True, False])
+def test_a_run_that_found_the_failure_after_a_related_fault_is_an_experiment_too(recurs):
+    spec = run_with("power-loss")
+    trials = trials_of(spec, lambda types, _: recurs and "power-loss" in types)
+    seen = [("kill",), ("partition",), ("clock", "restart"), ()]
+    trials.record.examples = [Example(run_with(*names), list(names)) for names in seen]
+    NeedsSearch(trials, spec).run()
+    assert trials.record.needs == [["kill"], ["power-loss"]]
+    others = split_off(trials.known, trials.record).examples
+    assert [one.faults for one in others] == [["partition"], ["clock", "restart"], []]
+
+
+@pytest.mark.parametrize(
+    ("needed", "had", "is_covered"),
+    [("crash-point", "kill", True), ("kill", "crash-point", True), ("power-loss", "crash-point", False)],
+)
+def test_any_kill_may_hit_a_crash_point(needed, had, is_covered):
+    record = Record(id="1", title="Lost", system="raft", key=LOST, needs=[[needed]])
+    assert record.can_follow([had]) is is_covered
+
+
 def test_runs_that_lacked_the_needs_become_another_failure():
     trials = trials_of(run_with("power-loss"), None)
     record = trials.record

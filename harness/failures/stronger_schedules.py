@@ -39,13 +39,23 @@ def stronger_schedules(spec: RunSpec, suspects: Sequence[int]) -> list[RunSpec]:
     return distinct
 
 
+def with_repeated_faults(spec: RunSpec) -> RunSpec:
+    """Return a run that has all of its faults several times, unless they build on one another."""
+    if not spec.faults or _build_on_one_another(spec.faults):
+        return spec
+    return _with_faults(spec, _repeated(spec.faults))
+
+
+def _build_on_one_another(faults: Sequence[Fault]) -> bool:
+    return any(fault.permanent or is_upgrade(fault.family) for fault in faults)
+
+
 def _candidates(spec: RunSpec, suspects: Sequence[int]) -> Iterator[RunSpec]:
     faults = spec.faults
-    build_on_one_another = any(fault.permanent or is_upgrade(fault.family) for fault in faults)
     if not faults:  # Only the load, or the seed's own schedule, can go on for longer.
         longest_s = max(2 * spec.time_limit, LENGTH_MS / 1000)
         yield replace(spec, time_limit=min(STRETCH_MAX * spec.time_limit, longest_s))
-    elif build_on_one_another:
+    elif _build_on_one_another(faults):
         yield _with_faults(spec, _stretched(faults))
     elif suspects:
         likeliest, *other_suspects = suspects

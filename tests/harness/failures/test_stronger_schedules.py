@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from benchmarks.detection.attribution import FAULTS, SPEC
-from harness.gating.real.failures.stronger_schedules import stronger_schedules
+from harness.failures.stronger_schedules import stronger_schedules
 from nemeses.crash_points import CRASH_AT, KILL, RECOVERY, SERVICE
 from nemeses.fault import Fault, Trigger
 from nemeses.schedule import check_faults

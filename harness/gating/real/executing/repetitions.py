@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.executing.executor import Priority
+from harness.failures.stronger_schedules import stronger_schedules
 from harness.gating.real.executing.runs import PAIR, RealRun, Runs
-from harness.gating.real.failures.stronger_schedules import stronger_schedules
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.rounds import BASE, CHANGE, MIXED, Backend, ObservedRun, Round
 from harness.planning.spec import RunSpec

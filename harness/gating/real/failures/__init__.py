@@ -1,1 +1,0 @@
-"""Repeats the failed runs of a real system on both versions, to find out whose failure it is."""
