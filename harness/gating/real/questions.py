@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.executing.admission import Admission
+from harness.executing.entries.starved_failures import is_timing
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.budget import REAL_COSTS_SHARE, Budget
 from harness.gating.known_failures import BaseHistory
@@ -178,7 +179,9 @@ class RealQuestions:
         spec = costs.cost_run(bench.prepared.space, self.seed, counts_syncs=False)
         brief_spec = replace(spec, time_limit=1.0)
         [run] = bench.runs.execute({"traced": subject.marked(brief_spec)})
-        if not run.is_valid:
+        if any(not (failure.crash or is_timing(failure.sign, spec.eventually)) for failure in run.failures):
+            bench.examine(run)  # Tracing may delay or end a node, but it does not explain a wrong result.
+        elif not run.is_valid:
             bench.runs.ended.remove(run)
             subject.watch.give_up("a run did not pass while its nodes were traced")
 
