@@ -298,8 +298,8 @@ class Attribution:
         turn_s = 0.0
         while not case.is_worse and (turn := self._next_turn(case, schedules)):
             began = budget.now()
-            is_owed = self._awaits_base(case) and not rounds and not any(map(self.is_new, self.cases))
-            if began + turn_s > until[self._allowance(case, schedules)] and not is_owed:
+            is_late = began + turn_s > until[self._allowance(case, schedules)]
+            if is_late and not self._is_owed_a_turn(case, len(rounds)):
                 break
             self._note(
                 f"repeating the failure {case.failure.id} on both versions ({count(len(rounds), 'time')} so far)"
@@ -317,6 +317,16 @@ class Attribution:
         ):
             self._test(case, schedules, P_RISE_AT_END)
         return rounds
+
+    def _is_owed_a_turn(self, case: FailureCase, rounds: int) -> bool:
+        """Return whether the verdict would otherwise rest on too few rounds, because the time is used up."""
+        if any(map(self.is_new, self.cases)):
+            return False
+        if self._awaits_base(case):
+            return rounds < ROUNDS_MIN
+        total, arm = case.total, case.failed_arm
+        is_far_ahead = not total.failed[BASE] and 2 * total.failed[arm] > total.rounds
+        return is_far_ahead and total.p_value(arm) > P_RISE_AT_END
 
     def _schedules(self, case: FailureCase, run: ObservedRun) -> list[TriedSchedule]:
         """Return the run's own schedule, the stronger ones, and last the reproducer of a known failure."""

@@ -284,6 +284,23 @@ def test_a_line_of_an_earlier_release_accepts_a_failure_under_faults(tmp_path, f
     assert answer_to(attribution, run_of(under(*faults), LOST)).verdict == verdict
 
 
+@pytest.mark.parametrize(
+    ("records", "base", "change", "verdict"),
+    [
+        ([], "..L", ".", "valid"),
+        ([], "...L", ".", "invalid"),
+        ([record()], ".", "L", "invalid"),
+        ([record()], ".", "L.", "valid"),
+    ],
+)
+def test_a_comparison_that_decides_the_verdict_gets_its_rounds_when_the_time_is_up(
+    records, base, change, verdict
+):
+    backend = Scripted(base=base, change=change)
+    assert answer_to(gate(backend, *records, seconds=RUN_S)).verdict == verdict
+    assert backend.runs[BASE] <= 5
+
+
 def test_one_failure_gets_two_minutes_and_all_get_a_third_of_the_budget():
     backend = Scripted()
     attribution = gate(backend, seconds=600)
