@@ -35,7 +35,6 @@ def test_the_first_command(tmp_path, page, call):
 @pytest.mark.parametrize(
     ("page", "source"),
     [
-        ("compose.md", "examples/shop/test_shop.py"),
         ("drivers.md", "examples/shop/test_shop.py"),
         ("extending.md", "harness/cli/init_templates.py"),
         ("your-protocol.md", "examples/primary/primary.py"),

@@ -1,4 +1,8 @@
-"""Watches one ``eventually`` check, and tells a late pass from a lasting failure (docs/drivers.md)."""
+"""Watches one ``eventually`` check, and tells a late pass from a lasting failure (docs/drivers.md).
+
+A failing check is given up once it has failed in the same way for the patience, or after ``PATIENCES_MAX`` times that
+in all. With a deadline, both limits count from the deadline, and the patience is at most as long as the deadline.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Decides from a driver's calls after the last fault whether it has recovered."""
+"""Decides from a driver's calls after the last fault whether it has recovered.
+
+A driver must return as many times in a row as it did before the first fault. No such series is required of one that
+failed then too, or in a run with a permanent fault. If only some calls keep failing, the anomaly is
+``partial-outage``.
+"""
 
 from collections.abc import Sequence
 

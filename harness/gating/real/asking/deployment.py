@@ -1,4 +1,7 @@
-"""Answers "Can it be deployed?" with canaries under kills and partitions, a rolling upgrade and a rollback."""
+"""Answers "Can it be deployed?" with canaries under kills and partitions, a rolling upgrade and a rollback.
+
+Further declared workloads get a rolling upgrade each. An exception that only mixed clusters log is a warning.
+"""
 
 from __future__ import annotations
 
