@@ -17,13 +17,9 @@ import jinja2
 import pytest
 
 import pytest_splitbrain
-from harness.campaigns.criteria.pass_criteria import Gate
-from harness.campaigns.defining.campaign import Campaign, Group
 from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
-from harness.executing.planned_run import Limits
 from harness.live.remote import packages as shipped
-from harness.planning.run_options import OPTIONS
 from harness.planning.spec import RunSpec
 from harness.planning.traits import TRAITS
 from harness.shrinking.regression import regression
@@ -537,13 +533,6 @@ def test_the_documents_name_what_exists() -> None:
             if path.startswith(("store/", "pairs/")):
                 continue
             assert (ROOT / path).exists() or (page.parent / path).exists(), f"{page}: {path}"
-
-
-def test_the_page_on_campaigns_has_every_key() -> None:
-    text = (ROOT / "docs" / "campaigns.md").read_text()
-    fields = {name for part in (Campaign, Group, Gate, Limits, RunSpec) for name in part.__struct_fields__}
-    assert [name for name in sorted(fields - {"format", "seed"}) if f"`{name}`" not in text] == []
-    assert [name for name in OPTIONS if f"| `{name}` |" not in text] == []
 
 
 def test_the_page_on_commands_has_every_command() -> None:

@@ -71,7 +71,7 @@ def one_run(
     field: Annotated[
         list[str] | None,
         typer.Option(
-            help="Set a field of the run that has no flag, such as `swarm=2` (docs/campaigns.md); repeatable.",
+            help="Set a field of the run that has no flag, such as `swarm=2` (docs/run-reference.md); repeatable.",
             metavar="NAME=VALUE",
         ),
     ] = None,

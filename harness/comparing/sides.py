@@ -147,7 +147,9 @@ def _chosen(folder: Path, entries: list[Entry], field: str, value: str, text: st
     if not chosen:
         known = {shown for values in cells.values() for shown in values}
         if not known:
-            raise UsageError(f"{text}: the runs have no field {field!r}; docs/campaigns.md lists the fields")
+            raise UsageError(
+                f"{text}: the runs have no field {field!r}; docs/run-reference.md lists the fields"
+            )
         raise UsageError(f"{text}: no run has {field}={value}{nearest(value, known)}")
     return chosen
 

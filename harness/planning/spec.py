@@ -63,60 +63,67 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     checkers: Annotated[list[str], Flag("NAME", "--checker", hunt=True)] = []
     """Additional checker, by name or file; repeatable."""
     invariants: list[str] = []
-    """functions of the nodes' state, as ``FILE.py:NAME``, in addition to the protocol's own invariants"""
+    """Invariants of a simulated protocol, as ``FILE.py:NAME``, in addition to its own (docs/invariants.md)."""
     setup: list[str] = []
-    """functions that prepare the system for the drivers and checks, such as a login"""
+    """Functions that prepare the system for the drivers and checks, such as a login."""
     drivers: list[str] = []
-    """functions that use the system, as ``FILE.py:NAME``, in place of a workload (docs/drivers.md)"""
+    """Functions that use the system, as ``FILE.py:NAME``, in place of a workload (docs/drivers.md)."""
     always: list[str] = []
-    """functions that check the system during the run"""
+    """Functions that check the system during the run."""
     eventually: list[str] = []
-    """functions that must pass after the last fault, and keep passing"""
+    """Functions that must pass after the last fault, and keep passing."""
     checks: Annotated[str | None, Flag("FILE", hunt=True)] = None
     """Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).
-    Planning moves them to the four fields above.
+    A stored run has its functions in the four fields above.
     """
     histories: dict[str, str] = {}
-    """file that a client writes itself -> its checker"""
+    """Maps each history file that a client writes itself to its checker (docs/extending.md)."""
     nemesis: Annotated[list[str], Flag("NAMES")] = []
-    """Faults to inject, such as `partition,kill:leader:30s`; repeatable. See: splitbrain list nemeses."""
+    """Faults to inject, such as `partition,kill:leader:30s`; repeatable. See: splitbrain list nemeses.
+    In a matrix, ``[kill, pause]`` makes two cells, whereas ``["kill,pause"]`` makes one cell with both types.
+    """
     swarm: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
-    """The greatest number of names in ``nemesis`` that one run uses; each seed draws its own ones (swarm testing,
-    Groce et al., ISSTA 2012). 0: each run uses all of them
+    """If set, each seed picks at most this many of the names in ``nemesis``. This is swarm testing (Groce et al.,
+    ISSTA 2012).
     """
     liars: Annotated[int, msgspec.Meta(ge=0, le=100), Flag("N", has_default=True)] = 0
     """Number of Byzantine nodes. 0: as many as the system tolerates, but at least one."""
     interval: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S")] = None
     """Mean time in seconds between faults of the same type.
-    It counts from start to start. None: about ``recovery_s``, or a second if that is not known.
+    It counts from start to start, and most faults last 20% to 120% of it. The default is about ``recovery_s``, or a
+    second if that is not known.
     """
     long_fault: bool = False
     """End the run with a fault that is long enough to check availability, if no setting says how long faults last.
-    That fault takes at most 60 % of ``time_limit``. Planning turns it on, unless ``exact`` is set.
+    That fault takes at most 60% of ``time_limit``. It is on by default, unless ``exact`` is set.
     """
     recovery_s: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S", hunt=True)] = None
     """Expected failover time in seconds. Fault durations and liveness timeouts scale with it.
-    It is measured or declared; None if unknown.
+    By default, it is the time that the system declares, or that a campaign or hunt measures.
     """
     faults: list[Fault] = []
-    """a schedule written by hand, as in ``schedule.yaml``, in place of one that the seed draws from ``nemesis``"""
+    """A list of faults with their times, as in ``schedule.yaml``, in place of ``nemesis``."""
     heal: Annotated[Literal["all", "quorum"], Flag("WHAT", has_default=True)] = "all"
     """What to heal at the end: `all`, or a `quorum`, which must keep serving while others stay down or isolated.
-    Those are at most as many as the system tolerates.
+    No more nodes stay down than the system tolerates (docs/liveness.md).
     """
     operations: list[Invocation] = []
-    """operations of clients written by hand, in place of those that the workload draws"""
+    """A list of requests, in place of those that the workload generates. Each has ``f``, ``key``, ``value``,
+    ``node``, ``client`` (numbered from 0) and ``at_us`` (the time since its phase began). Those with ``final: true``
+    are sent after the last fault has healed. Write a long list as JSON, which loads much faster than YAML.
+    """
     nodes: Annotated[int, msgspec.Meta(ge=1, le=10_000), Flag("N", hunt=True)] = 5
     """Number of nodes (default: 5, or those of the system's groups)."""
     spares: Annotated[Annotated[int, msgspec.Meta(ge=0, le=100)] | None, Flag("N")] = None
     """Number of extra nodes that may join (default: 1 to 3 with membership faults)."""
     time_limit: Annotated[float, msgspec.Meta(gt=0, le=86400), Flag("S", hunt=True)] = 10.0
     """Duration of the workload in seconds (default: 10, or enough for --recovery-s).
-    Healing, quiet period and final reads come after it.
+    Healing, the quiet period and the final reads come after it.
     """
     quiet: Annotated[float, msgspec.Meta(ge=0, le=600), Flag("S", has_default=True)] = 2.0
     """Seconds between the end of the last fault and the final reads.
-    It is longer if the system's description requires that.
+    It is longer if the system's description requires that. Splitbrain also waits until a third-party cluster has
+    served a write, has only ready nodes and has a leader, but no longer than its recovery time or 20 s.
     """
     concurrency: Annotated[
         Annotated[str, msgspec.Meta(pattern=r"^[1-9][0-9]*n?$")] | Annotated[int, msgspec.Meta(ge=1)],
@@ -130,7 +137,9 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     op_timeout: Annotated[float, msgspec.Meta(gt=0, le=600), Flag("S", hunt=True)] = 1.0
     """Client request timeout in seconds (default: 1)."""
     stop_on_violation: Annotated[bool, Flag(has_default=True)] = False
-    """Stop the run at the first violation."""
+    """Stop the run at the first violation.
+    The run then skips to healing and the final reads. A run with ``disk:lost`` ignores this field.
+    """
     seed: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1), Flag("N", hunt=True)] = 1
     """Seed for the faults and operations (default: random)."""
     env: Annotated[EnvName, Flag("ENV", hunt=True)] = "sim"
@@ -140,15 +149,15 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     hosts: Annotated[str | None, Flag("FILE", hunt=True)] = None
     """File that lists the hosts for --env ssh."""
     options: Annotated[dict[str, Any], Flag("NAME=VALUE", "--option", hunt=True)] = {}
-    """Set a workload, system or checker option (docs/campaigns.md); repeatable."""
+    """Set a workload, system or checker option (docs/run-reference.md); repeatable."""
     overrides: dict[str, dict[int, int]] = {}
-    """Random values to override: stream name -> position in the stream -> 64-bit value."""
+    """Replaces single random choices in a replay. It maps a stream's name and a position in it to a 64-bit value."""
     promises: Annotated[dict[str, Any], Flag("NAME=VALUE", "--promise", hunt=True)] = {}
     """State a promise of the system, such as `consistency=eventual` (docs/promises.md); repeatable.
-    These fields of ``Promises`` replace the system's own.
+    Each one replaces the system's own promise of that name.
     """
     groups: dict[str, list[str]] = {}
-    """the system's groups and their nodes, which planning records here. They determine ``nodes``"""
+    """Splitbrain records the system's groups and their nodes here. A run cannot change them."""
     version: Annotated[str | None, Flag("REF", "--at", hunt=True)] = None
     """Test the system as it is in this git ref or directory, not in the working tree."""
     upgrade_from: Annotated[str | None, Flag("REF", hunt=True)] = None
@@ -156,10 +165,11 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     ``upgrade`` faults move them to the run's own version and back.
     """
     checks_from: str | None = None
-    """the git ref or directory whose invariants, checkers and declarations check the protocol, where they fit"""
+    """The git ref or directory whose invariants, checkers and declarations check the protocol, where they fit."""
     exact: Annotated[bool, Flag(has_default=True)] = False
     """Apply no default that depends on the system or on other fields.
-    Planning resets it, because a planned run states every field.
+    Without it, the system's own ``defaults`` apply, ``time_limit`` grows until the faults fit, ``long_fault`` is on,
+    and a system that cannot be simulated runs as processes. A stored run states every field instead.
     """
 
     def __post_init__(self) -> None:

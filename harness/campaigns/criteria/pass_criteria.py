@@ -43,19 +43,29 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     service for this fraction of the time, because blocked clients send few requests.
     """
     max_recovery_s: Annotated[float, msgspec.Meta(ge=0)] | None = None
-    """The time allowed from the end of a fault to the next successful operation."""
+    """The time allowed from the end of a fault to the next successful operation. Time in which no client was asking
+    does not count. A run that exceeds it is invalid.
+    """
     max_convergence_s: Annotated[float, msgspec.Meta(ge=0)] | None = None
-    """The replication lag allowed while no fault is active."""
+    """The time in which an acknowledged update must reach every node, except during or just after a fault. A run that
+    exceeds it is invalid. It applies to every read of ``g-set``, ``or-set`` and ``broadcast``, to the final reads of
+    ``pn-counter``, ``lww-register`` and ``mv-register``, and to the delays in the gossip protocol's trace. Other
+    workloads do not measure it.
+    """
     min_effective: Share | dict[str, Share] = {}
-    """The fraction of injected faults that must have an observable effect, overall or by fault type."""
+    """The fraction of injected faults that must take effect, overall or by fault type, as in ``{partition: 0.9}``."""
     min_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     """The fewest leader changes in each run."""
     max_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     """The most leader changes in each run."""
     identify_byzantine: bool = False
-    """Whether runs with Byzantine faults must yield proof against each Byzantine node."""
+    """Whether each run with Byzantine faults that is expected to be valid must yield signed evidence against exactly
+    its Byzantine nodes.
+    """
     max_outage_fraction: Share | None = None
-    """The largest fraction of a run's main phase that may pass without service."""
+    """The largest fraction of a run's main phase that may pass without service. A period in which nothing is served
+    counts from its first request, if it lasts both 0.5 s and four times the median latency.
+    """
 
 
 class Judgement(msgspec.Struct):

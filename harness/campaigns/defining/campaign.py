@@ -86,27 +86,41 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     matrix: dict[str, Any] = {}
     """A list of values for each field that varies. Every combination, or cell, runs once per seed."""
     seeds: Count | Seeds | list[Seed] = Seeds()
-    """A count, ``{start, count}`` or a list of seeds."""
+    """A count, ``{start, count}`` or a list of seeds. The default is the seed 1 alone."""
     expect: Expect = "valid"
-    """The expected verdict. With ``invalid``, each cell must fail for some seed."""
+    """The expected verdict. With ``invalid``, each cell must fail for some seed, and its remaining seeds are then
+    skipped. No pass criterion applies to runs that are meant to fail.
+    """
     signs: list[str] | None = None
-    """The anomalies that an expected failure must show, as ``checker:anomaly``."""
+    """The anomalies that an expected failure must show, as ``checker:anomaly``. By default, the planted bug
+    determines them.
+    """
     vary: bool = False
-    """Whether each seed randomises unspecified network, disk, timeout, cluster and client settings."""
+    """If true, each seed chooses the settings that you left out: latency, disk speed, timeouts, batch sizes, cluster
+    size, retries and load.
+    """
     table: dict[str, str] = {}
-    """The rows of the table of systems by faults: a label for each fault type or variant."""
+    """Chooses and names the rows of the table of systems by faults, as in ``{Crashes: kill}``. ``summary.md`` then
+    has the table too.
+    """
     keep: Keep = "failing"
-    """Which runs keep their history, their trace and their nodes' data."""
+    """``failing`` deletes the history and trace of passing simulated runs, and the nodes' data of passing real runs.
+    ``all`` keeps them.
+    """
     baseline: bool = True
-    """Whether to add a run without faults for each system, workload, environment and cluster size."""
+    """Whether to add a run without faults or planted bugs for each system, workload, environment and cluster size."""
     criteria: Gate = Gate()
     """The pass criteria."""
     limits: Limits = Limits()
-    """The wall-clock time and memory beyond which a simulated run is unknown."""
+    """A simulated run is stopped if it exceeds ``real_s`` seconds (default: 1800) or ``memory_mb`` (default: 4096).
+    It is then invalid if its history so far shows harm, and otherwise unknown.
+    """
     clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] | None = None
     """How many runs on real clusters execute at once; by default, as many as fit."""
     runs: list[Group] | None = None
-    """Groups of runs that have settings of their own."""
+    """Groups of runs. Each can have a ``name``, and its own ``defaults``, ``matrix``, ``seeds``, ``expect``,
+    ``signs``, ``vary`` and ``table``.
+    """
 
     @property
     def has_matrix(self) -> bool:

@@ -7,7 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from harness.campaigns.criteria.pass_criteria import Gate
+from harness.campaigns.defining.campaign import Campaign, Group
 from harness.cli import reference
+from harness.executing.planned_run import Limits
+from harness.planning.run_options import OPTIONS
+from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
 from nodes.description import REMOVED_FIELDS, System
 from tests.command_line import Call
@@ -92,3 +97,13 @@ def test_the_reference_of_system_is_current_and_complete() -> None:
     text = (DOCS / "system-reference.md").read_text(encoding="utf-8")
     assert runpy.run_path(str(DOCS / "system_reference.py"))["page"]() == text, "run `make reference`"
     assert [name for name in System.__struct_fields__ if f"| `{name}` |" not in text] == [*REMOVED_FIELDS]
+
+
+def test_the_reference_of_runs_is_current_and_complete() -> None:
+    text = (DOCS / "run-reference.md").read_text(encoding="utf-8")
+    assert runpy.run_path(str(DOCS / "run_reference.py"))["page"]() == text, "run `make reference`"
+    rows = {*Campaign.__struct_fields__, *Gate.__struct_fields__, *RunSpec.__struct_fields__, *OPTIONS}
+    assert [name for name in rows if f"\n| `{name}` |" not in text] == ["format"]
+    assert [
+        name for name in Group.__struct_fields__ + Limits.__struct_fields__ if f"`{name}`" not in text
+    ] == []
