@@ -63,6 +63,9 @@ def allowance_s(subject: Subject) -> float:
     That is a few times the recovery time that the run or the system states, plus the delay of slow links. A long
     ``quiet`` period or a checker option can also say that the system is slow. An application's drivers get as long as
     its checks.
+
+    On real clusters, or if the recovery time is unknown, it is at least 5 s, and ``AFTER_QUIET_S`` longer than the
+    quiet period. Unless the user sets it, it is never shorter than ``max_recovery_s`` or ``patience_s``.
     """
     spec, sut = subject.spec, subject.sut
     recovery_s = spec.recovery_s or subject.stated_recovery_s

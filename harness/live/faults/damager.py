@@ -1,4 +1,13 @@
-"""Chooses the file that a corruption fault damages, and learns which files a node reads when it restarts."""
+"""Chooses the file that a corruption fault damages, and learns which files a node reads when it restarts.
+
+A ``file`` that the node has comes first. Otherwise ``file_ppm`` chooses among the files that the node has written
+while it served and reads after a restart, and the run's schedule records the choice. With either parameter,
+``position_ppm`` counts only the bytes that have changed since the workload began or, if none has, those that are not
+zero. The damage thus avoids preallocated space. With neither, the largest file is damaged anywhere.
+
+On a ``noatime`` mount, reads through ``mmap`` cannot be seen. If a node only opens the damaged file there, the fault
+counts, but is labelled as not observable.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""The errors and delays of a data directory that is served over FUSE (mount.py)."""
+"""The errors and delays of a data directory that is served over FUSE (mount.py).
+
+A full or read-only disk never rejects a store through ``mmap``, even into a hole. A real file system raises SIGBUS at
+the store, but FUSE sees the page only later, when an error would lose it silently. A failed sync does apply to
+``msync``.
+
+The bytes of a rejected ``write`` are in the kernel's cache until the call returns, so another thread can read them
+meanwhile. They stay in the file only if that page also has a store that has not been written back.
+"""
 
 from __future__ import annotations
 

@@ -23,6 +23,9 @@ docs/systems.md describes what a power loss leaves. In detail:
 - sync and syncfs make everything durable. They cannot report an error here, so they write failed pages too.
 
 Files are tracked by inode number.
+
+Unlike a real disk, this one never keeps a version of a block between the synced and the latest one. Unlike ext4 by
+default, it does not sync a file whose rename replaces another, because that would hide a missing sync.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """The fault that stands for each mechanism, and how a server shows that it felt it.
 
 A run has one fault, so whatever a server shows belongs to that fault. No rule reads Splitbrain's record of the run.
+
+Redis and beanstalkd have no checksums in their logs, so their damage is a zeroed sector instead of a flipped bit.
+After a power loss, MongoDB only logs an unclean shutdown, as it would after a kill.
 """
 
 from __future__ import annotations

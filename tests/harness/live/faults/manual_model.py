@@ -1,4 +1,4 @@
-"""The section "Power losses" of docs/systems.md as a simple model that shares no code with the disk."""
+"""The rules of harness/live/faults/unsynced.py as a simple model that shares no code with the disk."""
 
 import os
 import stat
