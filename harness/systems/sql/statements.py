@@ -2,6 +2,10 @@
 
 A database takes another path through its code for each way, and bugs hide in single paths. All keys and values are
 integers, so they are written into the statements: no driver's parameter style is needed, and a report can quote them.
+
+Rows are found by primary key, by a secondary index or by a range. They are written by an upsert, or by an UPDATE and
+then an INSERT, and some transactions delete and insert them. The choice depends only on the request, so a replay
+sends the same statements.
 """
 
 from __future__ import annotations
