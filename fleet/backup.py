@@ -1,4 +1,8 @@
-"""The content of a board at one moment, and its file: JSON with one task or note per line."""
+"""The content of a board at one moment, and its file: JSON with one task or note per line.
+
+A description, result or note may have 8 MiB, and a file that is imported a quarter of the machine's memory. The
+history of changes is not exported.
+"""
 
 from __future__ import annotations
 
@@ -55,9 +59,11 @@ class SavedNote(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class SavedKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     id: str
+    """a hash of the key or, under ``bft``, the public key"""
     name: Name
     revoked: bool = False
     rejected: Count = 0
+    """how many of its requests were forbidden"""
 
 
 class SavedLease(msgspec.Struct, frozen=True):
@@ -271,7 +277,10 @@ def _inconsistency(backup: Backup) -> str:
 
 
 def converted(backup: Backup, strategy: Strategy) -> Backup:
-    """Return the backup for a fleet of this strategy. Raises Refused if something would be lost."""
+    """Return the backup for a fleet of this strategy. Raises Refused if something would be lost.
+
+    From Raft to hybrid, each note becomes both an ordinary and a consistent note.
+    """
     notes = {note.key: note for note in backup.notes}
     if strategy == "gossip" and (backup.tasks or backup.consistent_notes or backup.keys):
         raise Refused(NOT_SUPPORTED, "a gossip fleet cannot hold the file's tasks, keys or consistent notes")

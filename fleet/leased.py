@@ -2,6 +2,7 @@
 
 The board counts a lease from when it executes a renewal, so it lasts at least as long from when that was sent. If no
 renewal succeeds, the command gets SIGTERM shortly before that time, and SIGKILL at it (fleet/watchdog.py).
+That assumes that the machines' clocks run at the same rate, and that the watchdog gets to run.
 """
 
 from __future__ import annotations

@@ -197,8 +197,9 @@ class NewTask(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False)
     timeout_ms: Duration = 0
     """how long one try may take, however often its lease is renewed"""
     backoff_ms: Duration = 0
-    """the pause after the first failed try; it doubles after later ones"""
+    """the pause after the first failed try; it doubles after later ones, up to 32 times this value"""
     max_tries: Cap = 0
+    """Tries that are postponed, released or ended by a worker's death do not count."""
     max_deaths: Cap = 0
     """The task fails when this many of its leases have expired."""
 

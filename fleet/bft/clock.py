@@ -11,6 +11,9 @@ Differences from CometBFT's specification:
   a transfer. The board's Unix time goes back to its beginning, so a long one could revive expired requests.
 - A validator compares a stamp with its clock when it prevotes, not when the proposal arrives. That is later if it
   lagged, and it may then prevote nil.
+
+If a quorum's clocks disagree, the board stalls until the rounds' growing delay covers the difference. If they go back
+together, current leases last longer, by at most that step.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""docs/fleet.md: runs the page's own commands, plan and agent."""
+"""docs/fleet.md and the other pages on the board: runs their own commands, plan and agent."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from tests.docs import pages
 from tests.fleet.running import running
 
 
-def section(title: str) -> str:
-    return pages.text("fleet.md").partition(f"# {title}\n")[2].partition("\n##")[0]
+def section(title: str, page: str = "fleet.md") -> str:
+    return pages.text(page).partition(f"# {title}\n")[2].partition("\n##")[0]
 
 
 def commands(text: str) -> list[str]:
-    return re.findall(r"^    (splitbrain .*)", text, re.MULTILINE)
+    return re.findall(r"^    ((?:\w+=\S+ )?splitbrain .*)", text, re.MULTILINE)
 
 
 def run(line: str, directory: Path) -> str:
@@ -47,9 +47,9 @@ def test_the_quick_start_and_the_python_client(tmp_path: Path) -> None:
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("strategy", ["Raft", "Hybrid"])
-def test_a_second_machine_joins(tmp_path: Path, strategy: str) -> None:
-    found, join = (line.replace("10.0.0.5", "127.0.0.5") for line in commands(section(strategy)))
+@pytest.mark.parametrize(("title", "page"), [("Raft", "fleet.md"), ("Hybrid", "hybrid.md")])
+def test_a_second_machine_joins(tmp_path: Path, title: str, page: str) -> None:
+    found, join = (line.replace("10.0.0.5", "127.0.0.5") for line in commands(section(title, page)))
     first, second = tmp_path / "first", tmp_path / "second"
     first.mkdir()
     second.mkdir()
@@ -57,6 +57,8 @@ def test_a_second_machine_joins(tmp_path: Path, strategy: str) -> None:
         assert join.partition("#")[0].strip() in run(found, first)
         run("splitbrain fleet add job", first)
         assert "tasks: 1 ready" in run(f"cat ../first/.fleet/key | {join}", second)
+        for line in commands(section("Guarantees", "hybrid.md")):  # Raft has consistent notes too
+            run(line, second)
     finally:
         Local(first).stop()
         Local(second).stop()
@@ -84,6 +86,16 @@ def test_identities(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with running(project):
         for line in commands(section("Identities")):
             assert line.partition("# ")[2] in run(line, project)
+
+
+@pytest.mark.nightly
+def test_validators_on_one_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    *lines, down = commands(section("One machine", "fleet-bft.md"))
+    try:
+        assert "tasks: 1 done" in [run(line, tmp_path) for line in lines][-1]
+    finally:
+        run(down, tmp_path)
 
 
 def test_the_example_of_an_export_can_be_imported() -> None:
