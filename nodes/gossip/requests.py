@@ -6,6 +6,10 @@ Each member answers from its own replica, even when partitioned. The guarantees 
 - A ``read`` reflects everything that the same member has acknowledged or returned before.
 - A ``remove`` cancels only the adds that the member has seen, so a concurrent ``add`` wins.
 - A ``write`` overwrites the writes that the member has seen. Among concurrent writes, the latest timestamp wins.
+- An overwritten value never disappears before its replacement arrives.
+
+One key can hold several data types, and ``crdt`` selects the one to read. Sets and counters need no key. Without
+``crdt``, reading an unwritten key returns error 20.
 """
 
 from __future__ import annotations
