@@ -1,7 +1,7 @@
 """The common invariants, which a protocol declares in one line each (docs/invariants.md).
 
 Each has a name for messages, and a function that reads a value from a core. While that returns None, nothing is
-checked. ``of`` names the group whose nodes have the value; by default all do.
+checked. ``of`` names the group whose nodes have the value; by default all do. Values must be comparable with ``==``.
 """
 
 from __future__ import annotations
@@ -65,7 +65,10 @@ def never_decreases(name: str, read: Read, *, of: Group | str | None = None) -> 
 
 
 def agreed(name: str, read: Read, *, of: Group | str | None = None) -> Declaration:
-    """Declare a mapping or list in which a key or index has one value for ever, at all nodes that have it."""
+    """Declare a mapping or list in which a key or index has one value for ever, at all nodes that have it.
+
+    An entry of None has no value yet.
+    """
     return Declaration("agreed", name, read, of)
 
 
@@ -73,7 +76,7 @@ def durable(name: str, read: Read, *, told_by: Any = (), of: Group | str | None 
     """Declare a value that must survive a power loss once the node has told anyone, such as a vote.
 
     ``told_by`` has the messages that rely on the value, as in ``Vote | Ack | Reply``. By default, all messages and
-    replies do. After the restart, an integer may be greater, and a set or mapping may have further entries.
+    successful replies do. After the restart, an integer may be greater, and a set or mapping may have more entries.
     """
     kinds = told_by if isinstance(told_by, tuple | list) else alternatives(told_by)
     names = []

@@ -8,6 +8,7 @@ those rules only take note, until a requirement or a checker fails. A defect *ne
 misses it, or finds it after three times as many runs.
 
 The exit code is 1 if a case is missed. The modules that noticed no defect are listed last: add a case for each.
+Delete a rule only if it rejects a correct variant, or if a declaration states it.
 """
 
 from __future__ import annotations
