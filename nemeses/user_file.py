@@ -2,7 +2,7 @@
 
 A file defines a blocking function ``begin(host, port)``, which injects the fault through a node's client address,
 and optionally ``end(host, port)``, which undoes it. Alternatively it defines a complete ``FAMILY``
-(nemeses/family.py).
+(nemeses/family.py). Calls for different nodes run concurrently, and an exception in ``end`` ends the run early.
 """
 
 from __future__ import annotations

@@ -12,7 +12,12 @@ FIELDS = ("index", "time", "process", "type", "f", "key", "value", "node", "erro
 FIELDS_MAX = 4096
 """how many columns a table may have, and how many different fields the records of a file"""
 ROLES = (*FIELDS, "call", "return", "output", "expected", "found", "id", "key=value", "key-part", "argument")
-"""what the option ``fields`` can say that a field is"""
+"""what the option ``fields`` can say that a field is.
+
+``expected`` is the old value of a cas, ``id`` pairs two events, and ``key-part`` is a further component of the key.
+Fields with the role ``argument`` hold a function's arguments, in the file's order. ``key=value`` splits a text at its
+first ``=``, ``:``, comma or space. In a record of a whole operation, ``index`` orders equal times.
+"""
 
 PREVIOUS_NAMES = frozenset(
     {"prev", "previous", "old", "prevvalue", "previousvalue", "oldvalue", "prevval", "oldval"}

@@ -10,7 +10,8 @@ allows. Keys and values are arbitrary JSON, compared by their canonical encoding
 | `cas` | key, from, to, create_if_not_exists | `cas_ok`, or error 20 (no key) or 22 (value differs from `from`) |
 | `ts` | | `ts_ok` ts (lin-tso only) |
 
-As in Maelstrom, an absent field is null, and `lww-kv` ignores ``create_if_not_exists``.
+As in Maelstrom, an absent field is null, and `lww-kv` ignores ``create_if_not_exists``. Unlike in Maelstrom, an
+unknown request gets error 10, and error texts show values as JSON.
 """
 
 from __future__ import annotations
