@@ -33,37 +33,37 @@ lazy from harness.planning.cache import cache_directory
 
 GROUPS = {
     "Test a system": {
-        "run": "Run a campaign: a set of test runs with pass criteria.",
-        "gate": "Decide whether a change to a system can be merged.",
-        "hunt": "Search for failures with random workloads, faults and settings.",
-        "test": "Run one test and check its history.",
-        "doctor": "Check whether a setup is ready for a hunt or a gate, and name its mistakes.",
         "init": "Create splitbrain.toml, the skeleton of a test, and workflows for CI.",
+        "doctor": "Check whether a setup is ready for a hunt or a gate, and name its mistakes.",
+        "test": "Run one test and check its history.",
+        "run": "Run a campaign: a set of test runs with pass criteria.",
+        "hunt": "Search for failures with random workloads, faults and settings.",
+        "gate": "Decide whether a change to a system can be merged.",
     },
-    "Investigate a failure": {
+    "Work on a failure": {
+        "known": "List the known failures, accept one, or verify that it is fixed.",
+        "serve": "Browse the failures and the stored runs with a local web server.",
         "replay": "Repeat a run and compare the results (exactly, if simulated or in the guest).",
         "shrink": "Find the smallest run that still fails in the same way.",
         "bisect": "Find the commit that brought a failure.",
-        "report": "Regenerate the report.html of a run or a campaign.",
-        "serve": "Browse the stored runs with a local web server.",
-        "compare": "Compare two campaigns and report regressions in the second.",
-    },
-    "Work with histories": {
-        "check": "Check a recorded history of operations for violations.",
         "export": "Write a bug report or CI's artifact, or convert a history for Jepsen, Elle or Porcupine.",
     },
-    "Explore and look up": {
+    "Work with results": {
+        "report": "Regenerate the report.html of a run or a campaign.",
+        "compare": "Compare two campaigns and report regressions in the second.",
+        "check": "Check a recorded history of operations for violations.",
+        "prune": "Delete old valid runs from the store. Failures stay.",
+    },
+    "Explore and set up": {
         "list": "List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
         "schema": "Print the JSON Schema with which an editor checks campaigns, schedules or splitbrain.toml.",
         "cluster": "Start and manage a local cluster for manual experiments.",
-    },
-    "More": {
-        "known": "List the known failures, accept one, or verify that it is fixed.",
-        "prune": "Delete old valid runs from the store. Failures stay.",
+        "vm": "Build the kernel with which real programs run deterministically.",
         "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
+    },
+    "The built-in protocols and the board": {
         "bugs": "Test the harness: try to catch each bug planted in the built-in systems.",
         "evidence": "Verify signed evidence of Byzantine behaviour.",
-        "vm": "Build the kernel with which real programs run deterministically.",
         "fleet": "Run the reference application: a board on which coding agents share notes, locks and tasks.",
         "advise": "Recommend a strategy and size for a task board's cluster.",
     },

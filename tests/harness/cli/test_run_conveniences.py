@@ -83,8 +83,9 @@ def test_without_a_browser_the_verdict_stands(call: Call, monkeypatch: pytest.Mo
     assert "BROWSER" in called.err
 
 
-def test_the_main_help_begins_with_the_commands_of_the_three_uses(call: Call) -> None:
+def test_the_main_help_begins_with_a_teams_work_and_ends_with_our_protocols(call: Call) -> None:
     listed = call("--help").out.partition("Test a system:\n")[2].partition("Exit codes")[0].splitlines()
     commands = [line.split()[0] for line in listed if re.match(r"  \w", line)]
-    assert commands[:3] == ["run", "gate", "hunt"]
+    assert commands[:6] == ["init", "doctor", "test", "run", "hunt", "gate"]
+    assert commands[-4:] == ["bugs", "evidence", "fleet", "advise"]
     assert commands[-2:] == ["fleet", "advise"]
