@@ -61,19 +61,15 @@ KNOWN: dict[str, Expected | str] = {
     r"cd splitbrain": "commands run in the clone",
     r"(\.|source) \.venv/bin/activate": "the commands run in the environment that uv made",
     r"pip install( \.| PATH_TO_THE_CLONE)?": "uv does this first, in an environment without pip",
-    r"make (demo|fleet-demo|gate)": Expected(),
+    r"make (demo|fleet-demo)": Expected(),
     r"make docs": "tests/docs/test_site.py builds the site",
     r"make test": Expected(shows=r"\d+ passed", minutes=60),
     r"splitbrain test --bug short-read-quorum .*": Expected("first", 1, "Stale read"),
     r"splitbrain run protocols( --env \w+)?": Expected(minutes=20),
-    r"splitbrain run three\.yaml": Expected("campaign", shows="9 valid"),
-    r"splitbrain gate --base main": Expected(),
     r"splitbrain hunt --system examples/shop/.*": Expected("shop", 1, "charged_once", minutes=20),
     r"mkdir example && cd example": Expected("."),
     r"splitbrain init": Expected("example"),
-    r"splitbrain doctor": Expected("example"),
     r"splitbrain run splitbrain/campaign\.yaml": Expected("example", 1, "older value"),
-    r"splitbrain init --protocol": Expected("protocol"),
 }
 """the pattern of a command -> what it must do, or why it is not run"""
 
@@ -148,13 +144,10 @@ def attempt(script: str, wanted: Expected, directory: Path, log: Path) -> str:
     return attempt(wanted.then, Expected(), directory, log.with_suffix(".then")) if wanted.then else ""
 
 
-def passes(command: str, wanted: Expected, readme: str, logs: Path) -> bool:
-    """Run a command beside the README's files that it names, and print the result."""
+def passes(command: str, wanted: Expected, logs: Path) -> bool:
+    """Run a command beside the examples that it names, and print the result."""
     directory = CLONE.parent / wanted.where
     directory.mkdir(exist_ok=True)
-    for _, block in FENCED.findall(readme):
-        if (name := block.partition("\n")[0].removeprefix("# ")) in command.split():
-            (directory / name).write_text(block)
     if directory != CLONE and "examples/" in command:
         shutil.copytree(CLONE / "examples", directory / "examples", dirs_exist_ok=True)
     log, began = logs / f"{re.sub(r'[^a-z0-9]+', '-', command)[:80]}.log", time.monotonic()
@@ -195,10 +188,10 @@ def main() -> int:
     if flags.list or None in plan.values():
         print(*(f"to run   {command}" for command in chosen), sep="\n")
         return int(None in plan.values() or not chosen)
-    if not passes(INSTALL, Expected(), readme, flags.logs):
+    if not passes(INSTALL, Expected(), flags.logs):
         return 1
     os.environ["PATH"] = f"{CLONE.parent / 'venv' / 'bin'}:{os.environ['PATH']}"
-    results = [passes(command, entry, readme, flags.logs) for command, entry in chosen.items()]
+    results = [passes(command, entry, flags.logs) for command, entry in chosen.items()]
     return int(not all(results))
 
 

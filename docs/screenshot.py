@@ -26,6 +26,14 @@ RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 
 STEPS_SIZE = "1440,860"
 ONLY_STEPS = "#tab=steps&split=0"
 RUN_SIZE, CAMPAIGN_SIZE = "1280,860", "1100,680"
+HUNTS = (
+    "--bug no-pre-vote --nemesis partition --first --seed 1 --jobs 1",
+    "--bug short-read-quorum --runs 0 --short-runs 60 --seed 1 --jobs 1",
+    "--system gossip --bug counts-twice --first --runs 0 --seed 1 --jobs 1",
+)
+ACCEPTED = "3008122"
+"""the failure of the first hunt"""
+FAILURES_SIZE = "1100,370"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (
@@ -67,6 +75,17 @@ def readme_pictures(browser: str, directory: str) -> None:
     photograph(browser, report, "steps.png", STEPS_SIZE, directory, ONLY_STEPS)
     run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
     photograph(browser, report, "protocols.png", CAMPAIGN_SIZE, directory)
+
+
+def failures_picture(browser: str, directory: str) -> None:
+    """Photograph the page of failures of a store in which hunts have found planted bugs, one of them accepted."""
+    project = Path(directory, "project")
+    project.mkdir()
+    for flags in HUNTS:
+        run([*SPLITBRAIN, "hunt", *flags.split(), "--store", "store"], str(project), code=1)
+    run([*SPLITBRAIN, "known", "accept", ACCEPTED, "--because", "RAFT-17", "--store", "store"], str(project))
+    run([*SPLITBRAIN, "export", "--artifact", "results", "--store", "store"], str(project))
+    photograph(browser, project / "results/store/index.html", "failures.png", FAILURES_SIZE, directory)
 
 
 def failed_gate(directory: str) -> Path:
@@ -115,6 +134,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
         if store is None:
             readme_pictures(browser, directory)
+            failures_picture(browser, directory)
             store = failed_gate(directory)
         walkthrough_pictures(browser, store.resolve(), directory)
 

@@ -1,4 +1,12 @@
-"""Choose the events of a summary: the evidence, the faults around it, and context if there is room."""
+"""Choose the events of a summary: the evidence, the faults around it, and context if there is room.
+
+These are shown even if they exceed ``EVENTS_MAX``:
+
+- the faults of a minimized run, and those that a real system's headline names;
+- the message, request or timer whose handling broke one of the protocol's own invariants;
+- a kill with which Splitbrain repaired a node, and the restart of one that had exited, if the harm followed;
+- the message of a Byzantine node that is closest to the evidence.
+"""
 
 from __future__ import annotations
 

@@ -306,3 +306,8 @@ def test_a_failure_in_ci_replays_on_a_laptop(origin, call, tmp_path, monkeypatch
 
 def test_the_manual_lists_the_inputs():
     assert re.findall(r"(?m)^\| `([a-z-]+)` \|", pages.text("ci.md")) == list(ACTION["inputs"])
+
+
+def test_the_workflow_of_the_manual_uses_only_those_inputs():
+    workflow = yaml.safe_load(pages.files("ci.md")[".github/workflows/gate.yaml"])
+    assert set(workflow["jobs"]["gate"]["steps"][-1]["with"]) <= set(ACTION["inputs"])

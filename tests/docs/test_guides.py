@@ -13,7 +13,7 @@ from tests.docs import pages
 from tests.sample_size import sized
 
 
-@pytest.mark.nightly_except("reports.md")
+@pytest.mark.nightly_except("store.md")
 @pytest.mark.parametrize(
     "page",
     [
@@ -23,6 +23,7 @@ from tests.sample_size import sized
         "liveness.md",
         "promises.md",
         "reports.md",
+        "store.md",
         "workloads.md",
     ],
 )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shlex
-from pathlib import Path
 
 import pytest
 
@@ -34,11 +33,9 @@ def test_the_opening_shows_a_failure_as_it_is_printed(call: Call, monkeypatch: p
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("command", ["run three.yaml", "run protocols --env sim"])
-def test_the_campaigns_pass_without_a_warning(tmp_path: Path, call: Call, command: str) -> None:
-    assert f"`splitbrain {command}`" in pages.text(PAGE)
-    pages.write(PAGE, tmp_path)
-    called = call(*command.split(), "--jobs", "1")
+def test_the_campaign_passes_without_a_warning(call: Call) -> None:
+    assert "`splitbrain run protocols`" in pages.text(PAGE)
+    called = call("run", "protocols", "--env", "sim", "--jobs", "1")
     assert called.code == 0, called
     assert pages.warnings(called.out + called.err) == []
     assert golden.screen_lines(called.out) <= 12

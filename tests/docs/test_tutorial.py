@@ -5,10 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-import yaml
 
-from harness.cli.init_templates import CAMPAIGN, CLIENT
-from harness.live.playground.supervised import Supervised
+from harness.cli.init_templates import CLIENT
 from tests.command_line import Call
 from tests.docs import pages
 from tests.golden import screen_lines, without_progress
@@ -25,7 +23,7 @@ def test_the_bug_and_its_fix(tmp_path: Path, call: Call) -> None:
     # One seed may miss the bug: if the killed backup restarts slowly, it may serve no stale read in that run.
     # In a store of its own, the second campaign does not replay the failure of the first.
     flags = ("--seeds 1 --store fixed", "--seeds 2 --no-shrink")
-    until = "4. Read the client file"
+    until = "4. Make a harmful change"
     assert pages.follow(PAGE, tmp_path, call, campaign_flags=flags, varying=VARYING, until=until) == 4
 
 
@@ -38,24 +36,11 @@ def test_the_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", str(tmp_path / "gitconfig"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("SPLITBRAIN_STORE", "store")
-    try:
-        assert pages.follow(PAGE, project, varying=VARYING) == 20
-    finally:
-        Supervised(project / "store/clusters/play").down()
+    assert pages.follow(PAGE, project, varying=VARYING) == 11
 
 
-def test_the_files_are_shown_as_init_writes_them() -> None:
-    assert f"```yaml\n{CAMPAIGN}```" in pages.text(PAGE)
+def test_the_client_file_is_shown_as_init_writes_it() -> None:
     assert f"```python\n{CLIENT}```" in pages.text(PAGE)
-
-
-def test_the_workflow_runs_the_gate_of_the_page() -> None:
-    workflow = yaml.safe_load(pages.files(PAGE)[".github/workflows/gate.yaml"])
-    inputs = workflow["jobs"]["gate"]["steps"][-1]["with"]
-    assert set(inputs) <= set(yaml.safe_load(pages.text("../action.yml"))["inputs"])
-    assert any(
-        line.startswith(f"splitbrain gate --base main {inputs['args']} ") for line in pages.commands(PAGE)
-    )
 
 
 @pytest.mark.nightly

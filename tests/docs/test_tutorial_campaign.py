@@ -1,4 +1,4 @@
-"""docs/tutorial-campaign.md. ``make test`` only simulates its own two campaigns, briefly."""
+"""docs/tutorial-campaign.md. ``make test`` only simulates its own campaign."""
 
 from __future__ import annotations
 
@@ -12,17 +12,13 @@ from tests.docs import pages
 PAGE = "tutorial-campaign.md"
 VARYING = pages.REAL_RUNS | {
     r"(?m)^tolerated: .*\n": "",  # depends on where the faults fall
-    r"(?m)^(Linearizability violation|Stale read)\b.*": "ANOMALY",
-    # A failure that shrinking had no time to move into simulation is not retried there.
-    r"(?m)^recurred, .*\n| \+ up to .* of known failures": "",
 }
 
 
-@pytest.mark.parametrize(("name", "code"), [("three.yaml", 0), ("byzantine.yaml", 1)])
-def test_the_campaigns_in_simulation(tmp_path: Path, call: Call, name: str, code: int) -> None:
+def test_the_campaign_in_simulation(tmp_path: Path, call: Call) -> None:
     pages.write(PAGE, tmp_path)
-    called = call("run", name, "--jobs", "1", "--no-shrink")
-    assert called.code == code, called.out
+    called = call("run", "three.yaml", "--jobs", "1", "--no-shrink")
+    assert called.code == 0, called.out
     assert pages.warnings(called.out) == []
 
 
@@ -31,4 +27,4 @@ def test_the_campaigns_in_simulation(tmp_path: Path, call: Call, name: str, code
 def test_the_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SPLITBRAIN_STORE", "store")
     pages.write(PAGE, tmp_path)
-    assert pages.follow(PAGE, tmp_path, varying=VARYING) == 4
+    assert pages.follow(PAGE, tmp_path, varying=VARYING) == 3

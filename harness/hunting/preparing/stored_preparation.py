@@ -1,7 +1,9 @@
 """Keeps what a hunt's preparation has found on real clusters, so that the next hunt of the same build can skip it.
 
 Only a preparation that found nothing against the system is kept. A failure, a rejected workload, a fault type that
-was left out or a failover that was not seen are all looked for again.
+was left out or a failover that was not seen are all looked for again. Nor is a starved preparation kept.
+
+It is reused for a day, by hunts of local processes whose settings, variables, programs and repository are unchanged.
 """
 
 from __future__ import annotations

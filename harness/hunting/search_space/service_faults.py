@@ -2,6 +2,10 @@
 
 Runs are slow, so the order matters. Applications mostly fail where a service holds accepted work when it dies, and
 where a client must get over the loss of a server. Such faults come first, on the services with the most connections.
+
+The first pass kills each service. Each dependency has an outage of ``OUTAGE_S``, vanishes, and gets a new address.
+The second pass has one partition of ``SILENCE_S``, gives each connection lost replies, partitions and the faults
+``AT_START``, and restarts and pauses each service. Later runs mix the faults that took effect.
 """
 
 from __future__ import annotations

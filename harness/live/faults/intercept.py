@@ -7,6 +7,9 @@ reports the point on the socket ``CONTROL_FD``. The thread waits for the answer,
 With ``locks`` among the comma-separated ``FLAGS``, the calls that lock and map files are points too. ``CACHE_CALLS``
 are never points. With ``trace``, file_log.py records the file operations.
 
+A log line is named by its first ten words, without numbers, dates, paths, class names and anything in brackets.
+A held thread keeps its locks, including the logger's.
+
 A rename within the data folder has a second point, ``after rename PATH``. The kernel cannot hold a thread after a
 call, so while that point is reported, this script renames the file itself, and later gives the thread the result.
 
