@@ -88,4 +88,3 @@ def test_the_main_help_begins_with_a_teams_work_and_ends_with_our_protocols(call
     commands = [line.split()[0] for line in listed if re.match(r"  \w", line)]
     assert commands[:6] == ["init", "doctor", "test", "run", "hunt", "gate"]
     assert commands[-4:] == ["bugs", "evidence", "fleet", "advise"]
-    assert commands[-2:] == ["fleet", "advise"]
