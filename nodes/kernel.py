@@ -149,7 +149,10 @@ class Reply(msgspec.Struct, frozen=True, gc=False):
 
 
 class SetTimer(msgspec.Struct, frozen=True, gc=False):
-    """(Re)arm timer ``name`` to fire once, after a delay the host draws uniformly from [min, max]."""
+    """(Re)arm timer ``name`` to fire once, after a delay the host draws uniformly from [min, max].
+
+    Like ``CancelTimer``, it discards any ``Timer`` event of that name which the core has yet to handle.
+    """
 
     name: str
     delay_ns_min: int

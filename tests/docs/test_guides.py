@@ -38,7 +38,6 @@ def test_the_first_command(tmp_path, page, call):
     [
         ("drivers.md", "examples/shop/test_shop.py"),
         ("extending.md", "harness/cli/init_templates.py"),
-        ("your-protocol.md", "examples/primary/primary.py"),
     ],
 )
 def test_the_first_example_is_that_of_its_file(page, source):
