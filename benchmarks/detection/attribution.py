@@ -25,8 +25,8 @@ from harness.gating.attribution import Attribution
 from harness.gating.budget import Budget
 from harness.gating.failure_findings import report_cases
 from harness.gating.known_failures import BaseHistory, KnownFailures
-from harness.gating.real.executing.repetitions import RealBackend
 from harness.gating.real.executing.runs import RealRun, Runs
+from harness.gating.real.repetitions import RealBackend
 from harness.gating.real.versions.system_and_budget import MINUTES, Subject
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault

@@ -250,7 +250,7 @@ def gate(
             _saving_for_replay(scope, outputs, directory),
             _reporting_if_interrupted(directory, result_files),
         ):
-            decision.sections = change_gate.run(scope.protocols, scope.subjects)
+            decision.sections = change_gate.run(scope.protocols, scope.subjects, scope.unread)
 
     # Report the decision.
     if scope.commit:

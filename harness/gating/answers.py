@@ -1,71 +1,19 @@
-"""What each question of the gate is given (an ``Inquiry``), and what it returns (an ``Answer``)."""
+"""What each question of the gate returns."""
 
 from __future__ import annotations
 
 import linecache
-import time
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
-from functools import cached_property
-from pathlib import Path
+from collections.abc import Iterable, Sequence
 from textwrap import dedent
 from typing import Literal
 
 import msgspec
 
 from checkers.result import Verdict
-from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.executing.executor import Executor
-from harness.gating.budget import Budget
-from harness.gating.known_failures import BaseHistory
 from harness.limitations import Effect, Limitation, having, rank
-from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
-from harness.planning.system_under_test import SystemUnderTest
 
 SOURCE_LINES_MAX = 20
 """A finding quotes the first line of a source range, and at most this many further lines."""
-
-
-@dataclass(frozen=True)
-class Inquiry:
-    """The input of one question: the two versions of a protocol, and the time and workers that it may use."""
-
-    spec: RunSpec
-    """This names the working tree's protocol and has the user's options. Its other fields have their defaults."""
-    base: str
-    """This is the base version, in the form that ``RunSpec.version`` and ``RunSpec.upgrade_from`` accept."""
-    seed: int
-    jobs: int
-    directory: Path
-    """The question stores its runs in this directory, which may not exist yet."""
-    until: float
-    """The answer is due when ``time.monotonic`` reaches this value."""
-    note: Callable[[str], None]
-    """This function shows a line of progress."""
-    copies: Copies | None = None
-    """With ``--dask``, these are the copies of both versions on the Dask workers."""
-    history: BaseHistory = field(default_factory=BaseHistory)
-    budget: Budget = field(default_factory=Budget)
-    """All questions about the system share this."""
-
-    def pool(self) -> CopyPool | None:
-        """Return a new pool of Dask workers for simulated runs, if there are any."""
-        return None if self.copies is None else CopyPool(self.copies, self.jobs)
-
-    def executor(self) -> Executor:
-        """Return a new executor whose runs never execute in this process."""
-        return Executor(self.jobs, remote=self.pool(), is_isolated=True)
-
-    @cached_property
-    def systems(self) -> tuple[SystemUnderTest, SystemUnderTest]:
-        """The system before and after the change. Raises UsageError if a version cannot be loaded."""
-        base_spec = msgspec.structs.replace(self.spec, version=self.base)
-        return under_test(base_spec), under_test(self.spec)
-
-    def left_s(self) -> float:
-        """Return the seconds until the answer is due."""
-        return self.until - time.monotonic()
 
 
 class SourceRange(msgspec.Struct, frozen=True):
@@ -162,6 +110,10 @@ class Answer(msgspec.Struct, kw_only=True):
     """A reviewer should see these tolerated events, because they weaken the verdict or the change has made them more
     frequent. The lines are worded separately from those of ``tolerated``.
     """
+
+    def add_remark(self, sentence: str) -> None:
+        self.summary += f" {sentence}"
+        self.brief += f" {sentence}"
 
     def lacking(self, *effects: Effect) -> list[Limitation]:
         """Return the limitations that have one of these effects, the most important first."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import closing
 from itertools import islice
 from pathlib import Path
@@ -18,6 +18,7 @@ from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.workload_totals import overall
 from harness.executing.planned_run import Limits
 from harness.executing.worker_pool import WorkerPool
+from harness.gating.answers import Answer
 from harness.gating.attribution import Attribution
 from harness.gating.rounds import ObservedRun
 from harness.hunting.display import HuntProgress
@@ -57,6 +58,10 @@ class ChangeHunt(ABC):
     @abstractmethod
     def extra_time(self) -> tuple[float, float]:
         """Return the extra time that the hunt may have for work that a pass needs, and the time of its next run."""
+
+    @abstractmethod
+    def lacks(self) -> Iterator[Limitation]:
+        """Yield the work that a pass needs and the hunt has not done, the most important first."""
 
     def take_turn(self, workers: int | WorkerPool) -> None:
         """Hunt until the scheduler's time limit, or until the hunt ``is_over``."""
@@ -98,20 +103,34 @@ class ChangeHunt(ABC):
         self._scheduler.extend(extra_s - self._extra_s)
         self._extra_s = extra_s
 
+    def begin_answer(self, summary: str, brief: str, *, may_pass: bool) -> Answer:
+        """Return the answer of a finished hunt, without the failures. Only one that ``may_pass`` has limitations."""
+        state = self.runner.state
+        answer = Answer(summary=summary, brief=brief, tolerated=tolerated_by(state.tried))
+        if may_pass:
+            answer.limitations += islice(self._doubts(), 1)
+        if may_pass and state.tried:
+            warnings = having(campaign_limitations.limitations(state.runs, state.tried), Effect.WARNING)
+            answer.limitations += [warning for warning in warnings if warning.kind is not Kind.TOLERATED]
+        return answer
+
+    def _doubts(self) -> Iterator[Limitation]:
+        """Yield the reasons why the hunt cannot vouch for the change, even without a new failure. One suffices."""
+        state = self.runner.state
+        for entry in state.runs:
+            if entry.failed or entry.refused:  # The harness had an error, or the run did not start.
+                yield Limitation(Kind.NO_VERDICT, f"{entry.why} ({self.runner.folder / entry.folder})")
+        yield from self.runner.failures.lapsed()
+        for failure in state.tried.unconfirmed if state.tried else ():
+            yield Limitation(Kind.UNCONFIRMED, failure)
+        yield from self.lacks()
+
 
 class QuietProgress(HuntProgress):
     """Shows a hunt's progress, but does not announce failures, because it is not yet known whether they are new."""
 
     def announce(self, entry: Entry, failure: Identity | None) -> None:
         pass
-
-
-def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
-    """Return the warnings of a hunt, except those on what was tolerated, which a gate reports itself."""
-    if tried is None:
-        return []
-    warnings = having(campaign_limitations.limitations(runs, tried), Effect.WARNING)
-    return [warning for warning in warnings if warning.kind is not Kind.TOLERATED]
 
 
 def tolerated_by(tried: Tried | None) -> list[str]:

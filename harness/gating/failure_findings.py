@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import Attribution, FailureCase
 from harness.gating.results.failed_runs import SUBJECT, finding_of_run
@@ -19,8 +21,8 @@ STATES = {"old": "on the base too", "undecided": "undecided", "starved": "dismis
 NAMES_MAX = 3
 """A limitation names at most this many of the changed files that both versions use."""
 REMEDY = (
-    f"Give each version its own with --build, merge that edit separately, or list it in {IGNORED_FILE} if it "
-    "cannot affect the system"
+    f"Merge that edit separately, give each version of a real system its own with --build, or list it in "
+    f"{IGNORED_FILE} if it cannot affect the system"
 )
 
 
@@ -67,6 +69,15 @@ def finding_of(attribution: Attribution, case: FailureCase, text: str = "") -> F
         finding.proof += " It has not recurred, so it may be older than the change."
     finding.details.append(finding.proof)
     return finding
+
+
+def finding_of_upgrade(attribution: Attribution, case: FailureCase, upgrade: str, key: str) -> Finding:
+    """Describe a failed ``upgrade``. Only an incompatibility gets the ``key``, by which a line can accept it."""
+    if attribution.origin(case) == "mixed":
+        return replace(
+            finding_of(attribution, case, f"{upgrade} fails where each version alone passes."), key=key
+        )
+    return finding_of(attribution, case, f"{upgrade} fails, and so does the new version alone.")
 
 
 def _text(attribution: Attribution, case: FailureCase) -> str:

@@ -10,8 +10,8 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from types import FrameType
@@ -19,10 +19,10 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.dask.project_copies import Copies
 from harness.campaigns.output.time_left import left_text
 from harness.errors import UsageError
-from harness.gating.answers import Answer, Inquiry, SourceRange, numbered_lines
+from harness.gating import unexecuted_statements
+from harness.gating.answers import Answer, SourceRange, numbered_lines
 from harness.gating.budget import (
     BASE_CHECKS_SHARE,
     FIRST_TURN_SHARE,
@@ -31,7 +31,7 @@ from harness.gating.budget import (
     Budget,
 )
 from harness.gating.known_failures import BaseHistory
-from harness.gating.read_files import changed_and_read
+from harness.gating.read_files import changed_and_read, lack_of_reading
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results import skipped
@@ -47,13 +47,14 @@ from harness.gating.results.decision import (
 )
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.coverage import guiding_values, required_cases, unexecuted_statements
+from harness.gating.simulated.coverage import guiding_values, required_cases
 from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
-from harness.gating.simulated.coverage.unexecuted_statements import NO_LINE_RAN
 from harness.gating.simulated.failures import base_checks, correctness
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.mutation import selection
 from harness.gating.simulated.mutation.advice import has_invariants
 from harness.gating.simulated.upgrades import deployment
+from harness.gating.unexecuted_statements import NO_LINE_RAN
 from harness.gating.versions import acceptance, changed_code_in_base, settings
 from harness.gating.versions.change import HOST, Change, is_splitbrain_file
 from harness.gating.versions.dask_versions import Remote
@@ -100,9 +101,10 @@ class AffectedProtocol:
         return [edit.file for edit in edits if edit.is_requirement or not edit.file.endswith(".py")]
 
     @property
-    def base_is_complete(self) -> bool:
-        """Whether the base's simulated runs use nothing that the change edits."""
-        return not (_edits_shared_module(self.edits) or self.data_files or self.generator_inputs)
+    def shared(self) -> list[str]:
+        """The names of the changed files whose new content the base's simulated runs may use."""
+        files = (*_shared_modules(self.edits), *self.data_files, *self.generator_inputs)
+        return list(dict.fromkeys(Path(file).name for file in files))
 
 
 def affected_protocols(change: Change, specs: Sequence[RunSpec]) -> Iterator[AffectedProtocol]:
@@ -124,17 +126,17 @@ def affected_protocols(change: Change, specs: Sequence[RunSpec]) -> Iterator[Aff
             yield AffectedProtocol(
                 spec,
                 edits,
-                host_changed=bool(host_edits) or _edits_shared_module(edits),
+                host_changed=bool(host_edits or _shared_modules(edits)),
                 is_new=not change.before(source),
                 host_edits=host_edits,
                 generator_inputs=generator_inputs,
             )
 
 
-def _edits_shared_module(edits: Sequence[Edit]) -> bool:
-    """Return whether an edit is in a module of Splitbrain that the simulator loads only once, for both versions."""
-    shared_modules = {ROOT.joinpath(*module_name.split(".")) for module_name in versions.SHARED}
-    return any(Path(edit.file).with_suffix("") in shared_modules for edit in edits)
+def _shared_modules(edits: Sequence[Edit]) -> list[str]:
+    """Return the edited modules of Splitbrain that the simulator loads only once, for both versions."""
+    modules = {ROOT.joinpath(*module_name.split(".")) for module_name in versions.SHARED}
+    return [edit.file for edit in edits if Path(edit.file).with_suffix("") in modules]
 
 
 @dataclass
@@ -164,8 +166,6 @@ class ChangeGate:
     """This is the base as the user named it."""
 
     def __post_init__(self) -> None:
-        self._budget = Budget(self.minimum.budget_s)
-        """Each protocol gets its own."""
         self._history = BaseHistory(self.store, self.change.root, self.base, self.change.before)
         self._acceptances = acceptance.read_unexpired(self.change)
         self._sections: list[Section] = []
@@ -176,64 +176,87 @@ class ChangeGate:
         """These edits are in code that nodes run. Edits to checks and to planted bugs are left out."""
         self._exercise_evidence = ExerciseEvidence(self.ref)
         """This collects the evidence that the hunts exercised the change."""
-        self._copies: Copies | None = None
-        """With ``--dask``, these are the workers' copies of the current protocol."""
         self._has_new_failure = False
         self._protocols_left = 0
         """This many protocols follow the current one."""
 
-    def run(self, protocols: Sequence[AffectedProtocol], subjects: Sequence[Subject] = ()) -> list[Section]:
-        """Return the answers about protocols and real systems. Raises UsageError if the base does not load."""
+    def run(
+        self,
+        protocols: Sequence[AffectedProtocol],
+        subjects: Sequence[Subject] = (),
+        unread: Sequence[str] = (),
+    ) -> list[Section]:
+        """Return the answers about protocols and real systems. Raises UsageError if the base does not load.
+
+        ``unread`` are the changed files that no protocol was seen to need.
+        """
         for protocol in protocols:
-            self._check_base_is_isolated(protocol)
-        for index, protocol in enumerate(protocols):
-            with self._copy_to_workers(protocol) as copies:
-                self._copies = copies
-                self._protocols_left = len(protocols) - index - 1
-                self._budget = Budget(self.minimum.budget_s)
-                self._ask_about_protocol(protocol)
-        if protocols:
-            is_runtime_tested = any(subject.is_runtime for subject in subjects)
-            self._ask_whether_exercised(protocols, is_runtime_tested=is_runtime_tested)
-        elif self.base:
-            self._list_edited_checkers()
+            if base := self._base_of(protocol):
+                base_spec = msgspec.structs.replace(protocol.spec, version=base)
+                changed_code_in_base.reject_shared(self.change, under_test(base_spec))
+        for index, protocol in enumerate(protocols, 1):
+            self._protocols_left = len(protocols) - index
+            with self._inquiry_about(protocol) as inquiry:
+                self._ask_about_protocol(protocol, inquiry)
+        if protocols or unread:
+            self._ask_whether_exercised(
+                protocols, unread, is_runtime_tested=any(subject.is_runtime for subject in subjects)
+            )
+        if self.base and not protocols and (edited := base_checks.without_protocols(self.change)):
+            self._add(Section("", CHECKED, edited))
         if self.base and (edited := settings.edit_of(self.change)):
             self._add(Section("", CHECKED, edited))
         for subject in subjects:
             self._ask_on_real_clusters(subject)
         return self._sections
 
-    def _check_base_is_isolated(self, protocol: AffectedProtocol) -> None:
-        """Raise UsageError if the base's version does not load, or loads changed code from the working tree."""
-        if protocol.is_new:
-            return
-        base_spec = msgspec.structs.replace(protocol.spec, version=self._base_commit_of(protocol))
-        changed_code_in_base.reject_shared(self.change, under_test(base_spec))
-
-    def _copy_to_workers(self, protocol: AffectedProtocol) -> AbstractContextManager[Copies | None]:
-        """Return a context in which the Dask workers, if there are any, have both versions of the protocol."""
-        if self.remote is None:
-            return nullcontext()
+    def _base_of(self, protocol: AffectedProtocol) -> str:
+        """Return the base's commit, or "" if it lacks the protocol. In a submodule, it is one of that submodule."""
         source = versions.source_of(protocol.spec)
-        return self.remote.copies(self.change.files_of(source), source)
+        return "" if protocol.is_new else versions.commit_for(source, self.change.root, self.base)
 
-    def _ask_about_protocol(self, protocol: AffectedProtocol) -> None:
-        earlier_count = len(self._sections)
+    @contextmanager
+    def _inquiry_about(self, protocol: AffectedProtocol) -> Iterator[Inquiry]:
+        """Give the Dask workers, if there are any, both versions. Then begin the protocol's own budget."""
+        source = versions.source_of(protocol.spec)
+        with (
+            self.remote.copies(self.change.files_of(source), source)
+            if self.remote
+            else nullcontext() as copies
+        ):
+            budget = Budget(self.minimum.budget_s)
+            yield Inquiry(
+                spec=protocol.spec,
+                base=self._base_of(protocol),
+                seed=self.seed,
+                jobs=self.jobs,
+                directory=self.directory / protocol.name,
+                until=budget.until,
+                note=lambda text: self.note(f"  {text}"),
+                copies=copies,
+                history=self._history,
+                budget=budget,
+                changed=protocol.edits,
+                shared=protocol.shared,
+            )
+
+    def _ask_about_protocol(self, protocol: AffectedProtocol, inquiry: Inquiry) -> None:
+        earlier = len(self._sections)
         if self._has_new_failure:
             for question in PROTOCOL_QUESTIONS:
                 self._add(Section(protocol.name, question, skipped.after_failure()))
         elif protocol.edits:
-            self._ask_in_simulation(protocol)
+            self._ask_in_simulation(protocol, inquiry)
         else:  # Only the host has changed.
-            self._ask_about_upgrades_and_costs(protocol)
-            self._ask_about_checks(protocol, self._base_checks_of(protocol), seconds=0.0)
+            self._ask_about_upgrades_and_costs(protocol, inquiry)
+            self._ask_about_checks(self._base_checks_of(protocol, inquiry), inquiry, seconds=0.0)
             self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
         # The answers arrive in another order than that in which they are reported.
-        new_sections = self._sections[earlier_count:]
-        new_sections.sort(key=lambda section: PROTOCOL_QUESTIONS.index(section.question))
-        self._sections[earlier_count:] = new_sections
+        self._sections[earlier:] = sorted(
+            self._sections[earlier:], key=lambda section: PROTOCOL_QUESTIONS.index(section.question)
+        )
 
-    def _ask_in_simulation(self, protocol: AffectedProtocol) -> None:
+    def _ask_in_simulation(self, protocol: AffectedProtocol, inquiry: Inquiry) -> None:
         """Ask all questions about a protocol whose simulated code has changed.
 
         The hunt has a first turn before the other questions, because most bugs show early. Its second turn gets the
@@ -251,36 +274,29 @@ class ChangeGate:
         self._node_edits += [edit for edit in node_edits if edit not in self._node_edits]
         # A trigger watches for one case during the runs.
         triggers = [case.trigger for case in wanted_cases if case.trigger]
-        checks = self._base_checks_of(protocol)
-        first_turn_s = self._budget.seconds * FIRST_TURN_SHARE
+        checks = self._base_checks_of(protocol, inquiry)
+        first_turn_s = inquiry.budget.seconds * FIRST_TURN_SHARE
         if checks is not None and checks.needs_runs:
             first_turn_s *= 1 - BASE_CHECKS_SHARE
 
         with probing(changed_statements, triggers) as probes:
             probes.profile(guiding_sites)
-            inquiry = self._begin_question(protocol, CORRECT, first_turn_s)
-            hunter = correctness.hunt(
-                inquiry,
-                base_is_complete=protocol.base_is_complete,
-                is_new=protocol.is_new,
-                changed=protocol.edits,
-            )
+            hunting = self._begin_question(inquiry, CORRECT, first_turn_s)
+            hunter = correctness.hunt(hunting)
             self._has_new_failure = hunter.new_failure is not None
 
             probes.profile([])  # Stop profiling, which would add to the measured costs.
-            self._ask_about_upgrades_and_costs(protocol)
+            self._ask_about_upgrades_and_costs(protocol, inquiry)
             probes.profile(guiding_sites)
 
             # This time covers the second turn and the hunt with the base's checks.
-            hunting_s = self._budget.hunting_s(first_turn_s)
+            hunting_s = inquiry.budget.hunting_s(first_turn_s)
             checks_s = BASE_CHECKS_SHARE * (first_turn_s + hunting_s)
-            second_turn_s = hunting_s - self._ask_about_checks(protocol, checks, checks_s)
+            second_turn_s = hunting_s - self._ask_about_checks(checks, inquiry, checks_s)
 
-            first_turn_took_s = hunter.hunted_s
-            second_turn_began = time.monotonic()
+            began = time.monotonic() - hunter.hunted_s
             if self._can_still_pass():
-                inquiry = self._begin_question(protocol, CORRECT, second_turn_s)
-                hunter.resume(inquiry, self.minimum)
+                hunter.resume(self._begin_question(inquiry, CORRECT, second_turn_s), self.minimum)
             self._has_new_failure = hunter.new_failure is not None
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
@@ -288,25 +304,19 @@ class ChangeGate:
         if self._can_still_pass() and not hunter.aborted:
             compared = ProtocolComparison(wanted_cases, differing_runs(inquiry, hunter))
             self._exercise_evidence.add(compared, sightings)
-        has_unexecuted_statements = not self._executed.issuperset(changed_statements)
-        if has_unexecuted_statements and not self._has_new_failure:
-            self._executed |= _executed_by_import(protocol, self.change.root)
-        answer = correctness.answer(inquiry, hunter, protocol.edits)
-        self._add_caveats_of_hunt(answer, protocol)
-        took_s = first_turn_took_s + (time.monotonic() - second_turn_began)
-        self._add(Section(protocol.name, CORRECT, answer, took_s))
-
-    def _add_caveats_of_hunt(self, answer: Answer, protocol: AffectedProtocol) -> None:
-        """Add to the answer of a hunt what the hunt could not check."""
+        answer = correctness.answer(hunting, hunter)
         if not self._has_new_failure:
+            if not self._executed.issuperset(changed_statements):
+                self._executed |= _executed_by_import(protocol, self.change.root)
             if not self._can_still_pass():
-                skipped.add_early_end(answer)
+                answer.add_remark(skipped.EARLY_END)
             if not has_invariants(under_test(protocol.spec)):
-                skipped.add_no_invariants(answer)
+                answer.add_remark(skipped.NO_INVARIANTS)
         skipped.add_data_files(answer, protocol.data_files)
         skipped.add_generator_inputs(answer, protocol.generator_inputs)
+        self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
 
-    def _ask_about_upgrades_and_costs(self, protocol: AffectedProtocol) -> None:
+    def _ask_about_upgrades_and_costs(self, protocol: AffectedProtocol, inquiry: Inquiry) -> None:
         """Ask the two questions that compare the versions: whether the change can be deployed, and is no slower."""
         if protocol.is_new or self._has_new_failure:
             for question in (DEPLOYABLE, SLOWER):
@@ -315,9 +325,10 @@ class ChangeGate:
             return
 
         # If only the host has changed, no other question needs any time.
-        deployment_s = self._budget.seconds * UPGRADES_SHARE if protocol.edits else self._budget.seconds
-        test_upgrades = partial(deployment.answer, host_changed=protocol.host_changed)
-        self._ask(protocol, DEPLOYABLE, deployment_s, test_upgrades)
+        deployment_s = inquiry.budget.seconds * (UPGRADES_SHARE if protocol.edits else 1)
+        self._ask(
+            inquiry, DEPLOYABLE, deployment_s, partial(deployment.answer, host_changed=protocol.host_changed)
+        )
 
         if not self._can_still_pass():
             self._add(Section(protocol.name, SLOWER, skipped.after_failure()))
@@ -325,40 +336,31 @@ class ChangeGate:
             self._add(Section(protocol.name, SLOWER, skipped.not_simulated()))
         else:
             compare_costs = partial(
-                performance.answer,
-                tolerances=self.tolerances,
-                changed=protocol.edits,
-                accepting=self._acceptances,
+                performance.answer, tolerances=self.tolerances, accepting=self._acceptances
             )
-            self._ask(protocol, SLOWER, self._budget.seconds * SIMULATED_COSTS_SHARE, compare_costs)
+            self._ask(inquiry, SLOWER, inquiry.budget.seconds * SIMULATED_COSTS_SHARE, compare_costs)
 
-    def _base_checks_of(self, protocol: AffectedProtocol) -> base_checks.BaseChecks | None:
+    def _base_checks_of(self, protocol: AffectedProtocol, inquiry: Inquiry) -> base_checks.BaseChecks | None:
         """Return the checks that the base has for a protocol, or None if it lacks the protocol."""
         if protocol.is_new:
             return None
-        base = self._base_commit_of(protocol)
-        return base_checks.BaseChecks(self.change, protocol.spec, base, protocol.name, self._acceptances)
+        return base_checks.BaseChecks(
+            self.change, protocol.spec, inquiry.base, protocol.name, self._acceptances
+        )
 
     def _ask_about_checks(
-        self, protocol: AffectedProtocol, checks: base_checks.BaseChecks | None, seconds: float
+        self, checks: base_checks.BaseChecks | None, inquiry: Inquiry, seconds: float
     ) -> float:
         """Ask whether the new code passes the base's checks, and return how many of the ``seconds`` that took."""
         began = time.monotonic()
-        if checks is None:
-            self._add(Section(protocol.name, CHECKED, skipped.without_base()))
-        elif checks.needs_runs and protocol.edits and self._can_still_pass():
-            hunt_with_base_checks = partial(
-                checks.hunted,
-                changed=protocol.edits,
-                base_is_complete=protocol.base_is_complete,
-            )
-            self._ask(protocol, CHECKED, seconds, hunt_with_base_checks)
+        if checks and checks.needs_runs and inquiry.changed and self._can_still_pass():
+            self._ask(inquiry, CHECKED, seconds, checks.hunted)
         else:
-            self._add(Section(protocol.name, CHECKED, checks.listed()))
+            self._add(Section(inquiry.name, CHECKED, checks.listed() if checks else skipped.without_base()))
         return min(seconds, time.monotonic() - began)
 
     def _ask_whether_exercised(
-        self, protocols: Sequence[AffectedProtocol], *, is_runtime_tested: bool
+        self, protocols: Sequence[AffectedProtocol], unread: Sequence[str], *, is_runtime_tested: bool
     ) -> None:
         """Ask, for all protocols together, whether their runs exercised the changed code.
 
@@ -367,8 +369,7 @@ class ChangeGate:
         if not self._can_still_pass():
             self._add(Section("", EXERCISED, skipped.after_failure()))
             return
-        all_edits = [edit for protocol in protocols for edit in protocol.edits]
-        edits = list(dict.fromkeys(all_edits))
+        edits = list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits))
         if not edits and is_runtime_tested:
             return
         if edits:
@@ -377,17 +378,13 @@ class ChangeGate:
             )
             self._exercise_evidence.add_to(answer, edits, self._executed)
         else:
-            answer = Answer(summary="Only real nodes run the changed code.", limitations=[NO_LINE_RAN])
+            summary = "Only real nodes run the changed code." if protocols else "No protocol was hunted."
+            answer = Answer(summary=summary, limitations=[NO_LINE_RAN])
         if not is_runtime_tested:
             host_edits = [edit for protocol in protocols for edit in protocol.host_edits if edit not in edits]
             skipped.add_host_edits(answer, host_edits)
+        answer.limitations += lack_of_reading(unread)
         self._add(Section("", EXERCISED, answer))
-
-    def _list_edited_checkers(self) -> None:
-        """Report the edits to checkers in a change that affects no protocol."""
-        answer = base_checks.without_protocols(self.change)
-        if answer is not None:
-            self._add(Section("", CHECKED, answer))
 
     def _ask_on_real_clusters(self, subject: Subject) -> None:
         name = subject.spec.name
@@ -407,46 +404,26 @@ class ChangeGate:
             self._add(section)
 
     def _ask(
-        self,
-        protocol: AffectedProtocol,
-        question: str,
-        seconds: float,
-        find_answer: Callable[[Inquiry], Answer],
+        self, inquiry: Inquiry, question: str, seconds: float, find_answer: Callable[[Inquiry], Answer]
     ) -> None:
         """Give ``find_answer`` so many seconds for a question, and add its answer."""
         began = time.monotonic()
-        answer = find_answer(self._begin_question(protocol, question, seconds))
-        self._add(Section(protocol.name, question, answer, time.monotonic() - began))
+        answer = find_answer(self._begin_question(inquiry, question, seconds))
+        self._add(Section(inquiry.name, question, answer, time.monotonic() - began))
 
-    def _begin_question(self, protocol: AffectedProtocol, question: str, seconds: float) -> Inquiry:
-        """Announce a question in a line of progress, and return its input."""
-        total_left_s = max(seconds, self._budget.left_s + self._protocols_left * self._budget.seconds)
+    def _begin_question(self, inquiry: Inquiry, question: str, seconds: float) -> Inquiry:
+        """Announce a question in a line of progress, and return the inquiry with its directory and time."""
+        total_left_s = max(seconds, inquiry.budget.left_s + self._protocols_left * inquiry.budget.seconds)
         timing = f"up to {max(0, seconds):.0f} s; about {left_text(total_left_s)}"
-        self.note(f"{protocol.name}: {STATEMENTS[question]}? ({timing})")
-        return Inquiry(
-            spec=protocol.spec,
-            directory=self.directory / protocol.name / DIRECTORIES[question],
-            until=time.monotonic() + seconds,
-            base=self._base_commit_of(protocol),
-            seed=self.seed,
-            jobs=self.jobs,
-            note=self._note_indented,
-            copies=self._copies,
-            history=self._history,
-            budget=self._budget,
+        self.note(f"{inquiry.name}: {STATEMENTS[question]}? ({timing})")
+        return replace(
+            inquiry, directory=inquiry.directory / DIRECTORIES[question], until=time.monotonic() + seconds
         )
 
-    def _note_indented(self, text: str) -> None:
-        self.note(f"  {text}")
-
-    def _base_commit_of(self, protocol: AffectedProtocol) -> str:
-        """Return the base's commit. For a protocol in a submodule, it is a commit of that submodule."""
-        return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
-
     def _can_still_pass(self) -> bool:
-        if self._has_new_failure:
-            return False
-        return all(section.answer.verdict != "invalid" for section in self._sections)
+        return not self._has_new_failure and all(
+            section.answer.verdict != "invalid" for section in self._sections
+        )
 
     def _add(self, section: Section) -> None:
         """Prepare the findings of a section for the reports, and add the section to the results."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -20,15 +20,18 @@ from harness.gating.real.executing.client_files import is_called_by_harness, obs
 from harness.gating.real.versions.file_comparison import DISTINCTIVE_BYTES, resembles, size
 from harness.gating.simulated.failures.repetitions import ERROR, observe
 from harness.gating.versions.change import Change, is_splitbrain_file, loaded_module_files
-from harness.gating.versions.changed_files import ChangedFiles
+from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.limitations import Kind, Limitation
 from harness.planning import versions
 from harness.planning.other_version import in_version
 from harness.planning.spec import RunSpec
+from splitbrain_io.english import listing
 
 RUNS, CPU_S = 30, 2.0
 """Each version makes this many runs, unless they take longer than this."""
+NAMES_MAX = 3
 
 
 def changed_and_read(change: Change, spec: RunSpec) -> set[Path]:
@@ -56,6 +59,14 @@ def changed_and_read(change: Change, spec: RunSpec) -> set[Path]:
         return changed
     _reject_copies(change, {file for file in changed if file.resolve() not in read}, read)
     return {file for file in changed if {file.resolve(), change.old(file).resolve()} & read}
+
+
+def lack_of_reading(unread: Sequence[str]) -> Iterator[Limitation]:
+    """Warn of changed files that the short runs did not ask for, because a rarer situation may need them."""
+    if names := listing(unread, NAMES_MAX):
+        lack = f"no protocol imports {names}, and a sample of at most {RUNS} short runs did not read that"
+        remedy = f"review that by hand, or list it in {IGNORED_FILE} if it cannot affect the protocol"
+        yield Limitation(Kind.UNTRIED, lack, remedy, names=tuple(unread))
 
 
 def _reject_copies(change: Change, unread: Collection[Path], read: Collection[Path]) -> None:

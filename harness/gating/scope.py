@@ -14,7 +14,7 @@ from harness.gating.gate import AffectedProtocol, affected_protocols
 from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.two_versions import TwoVersions, with_ready_base
 from harness.gating.versions.builds import Build, Order, id_of_image
-from harness.gating.versions.change import Change, common_commit
+from harness.gating.versions.change import Change, common_commit, is_splitbrain_file
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.processes.versions import is_built_in
 from harness.planning import versions
@@ -36,6 +36,8 @@ class GateScope:
     """The gate tests these systems on real clusters."""
     skipped: list[str] = field(default_factory=list)
     """If nothing is run because all changed files are exempt, these are the files."""
+    unread: list[str] = field(default_factory=list)
+    """No user's protocol imports these changed files, and a sample of their runs did not read them."""
     builds: list[tuple[Order, Build]] = field(default_factory=list)
     """Each build of a real system is listed with its ``Order``, the arguments with which it can be repeated."""
 
@@ -87,10 +89,9 @@ def scope_of(
     change = _change_since(commit, root, simulated)
     scope = GateScope(change, commit, protocols=list(affected_protocols(change, simulated)))
     runtime_spec = _protocol_for_runtime_test(scope.protocols)
-    if scope.protocols and not real and runtime_spec is None:
-        return scope
-
     files = ChangedFiles(change, outputs)
+    if not real:  # A real system reports the files that it has not read itself.
+        scope.unread = _unread(scope, simulated, files)
     two_versions = TwoVersions(change, commit, files, note)
     if files.changed:
         scope.subjects = [two_versions.subject(spec, build, choices) for spec in real]
@@ -100,6 +101,16 @@ def scope_of(
         scope.subjects.append(two_versions.runtime(runtime_spec, choices))
     scope.builds = two_versions.all_builds
     return scope
+
+
+def _unread(scope: GateScope, protocols: Sequence[RunSpec], files: ChangedFiles) -> list[str]:
+    sources = [versions.source_of(spec) for spec in protocols]
+    if all(map(is_splitbrain_file, sources)):  # Their imports are all that they need.
+        return []
+    needed = {file for source in sources for file in scope.change.files_of(source)}
+    needed.update(Path(edit.file) for protocol in scope.protocols for edit in protocol.edits)
+    paths = {name: files.root / name for name in files.expected_to_be_read}
+    return [name for name, path in paths.items() if path not in needed and not is_splitbrain_file(path)]
 
 
 def _built_in_working_tree(spec: RunSpec, command: str) -> RunSpec:

@@ -17,11 +17,13 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from benchmarks.earlier import ROOT
-from harness.gating.answers import Inquiry
+from harness.gating import unexecuted_statements
+from harness.gating.costs.results import WORSE
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.costs.paired_runs import WORSE, CostTrial
-from harness.gating.simulated.coverage import guiding_values, unexecuted_statements
+from harness.gating.simulated.costs.paired_runs import CostTrial
+from harness.gating.simulated.coverage import guiding_values
 from harness.gating.simulated.failures.settings_read_by_change import read_settings
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS, REPEATED
 from harness.gating.simulated.mutation import selection
 from harness.gating.versions.change import Change
@@ -121,8 +123,10 @@ def worse_scenarios(spec: RunSpec, base: str, is_kept: Callable[[str], bool]) ->
         probing(unexecuted_statements.statements(changed)),
         patch.object(performance, "_run_pairs", run_kept),
     ):
-        inquiry = Inquiry(spec, base, 1, 1, Path(directory), time.monotonic() + UNLIMITED_S, lambda _: None)
-        performance.answer(inquiry, {}, changed)
+        until = time.monotonic() + UNLIMITED_S
+        performance.answer(
+            Inquiry(spec, base, 1, 1, Path(directory), until, lambda _: None, changed=changed), {}
+        )
     if failed := next((trial for trial in kept if trial.error), None):
         sys.exit(f"{failed.setup}: {failed.error}")
     return {

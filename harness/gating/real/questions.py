@@ -20,7 +20,7 @@ from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.executing.admission import Admission
 from harness.executing.entries.starved_failures import is_timing
-from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.answers import Answer
 from harness.gating.budget import REAL_COSTS_SHARE, Budget
 from harness.gating.known_failures import BaseHistory
 from harness.gating.real.asking import change_coverage, costs, setup_check
@@ -72,9 +72,8 @@ class RealQuestions:
         self._seconds_by_question: dict[str, float] = {}
         self._copies: Copies | None = None
         """With ``--dask``, these are the workers' copies of both versions."""
-        self._preparation_limitations: list[Limitation] = []
-        self._setup_findings: list[Finding] = []
-        self._syncs = Answer(summary="")
+        self._remarks = Answer(summary="")
+        """The steps that have no question of their own add to this, and the hunt's answer gets it."""
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Make all runs, and return the answers. Raises UsageError if the base cannot be run."""
@@ -86,15 +85,16 @@ class RealQuestions:
             deployments = Deployments(bench, accepted_keys)
             self._try_heavy_load(bench)
             self._send_versions_to_workers(bench, closing)
-            with self._asking(
-                CORRECT, min(self._budget.hunting_s(), runs.until - time.monotonic())
-            ) as inquiry:
-                hunt = RealHunt(inquiry, bench)
+            with self._asking(CORRECT):
+                seconds = min(self._budget.hunting_s(), runs.until - time.monotonic())
+                hunt = RealHunt(bench, self.seed, self.directory, max(1.0, seconds))
                 costs_answer = self._hunt_and_compare(hunt, bench, deployments, tolerances)
         bench.observe([*bench.runs.ended, *hunt.runs])
         bench.attribution.remember()
 
-        answers = {CORRECT: self._answer_whether_correct(hunt)}
+        answers = {CORRECT: hunt.answer()}
+        answers[CORRECT].findings += self._remarks.findings
+        answers[CORRECT].limitations += self._remarks.limitations
         if subject.evidence and subject.evidence.of_test():  # The change edits the client or the checks.
             answers[CHECKED] = change_coverage.of_edited_tests(subject.evidence)
         if bench.base_failure:
@@ -124,7 +124,7 @@ class RealQuestions:
             bench = Bench.of(subject, prepared, runs, self.history, self._budget, self._note_indented)
             self.note(f"{name}: running both versions without faults")
             FirstRuns(bench, self.seed, self._note_indented).run()
-            self._setup_findings = setup_check.findings(bench)
+            self._remarks.findings += setup_check.findings(bench)
         self._set_up_breakpoints(bench)
         runs.until = self._budget.until + subject.minimum_work.extra_s
         return bench
@@ -164,7 +164,7 @@ class RealQuestions:
             self._note_indented(one_line(f"trying the change, because this failed on the base: {error}"))
         if not choices.workloads:
             lack = "the workloads were found on the change, so one that it breaks may be left out"
-            self._preparation_limitations.append(Limitation(Kind.NOT_COMPARED, lack, "use --workload"))
+            self._remarks.limitations.append(Limitation(Kind.NOT_COMPARED, lack, "use --workload"))
         return prepare_on(spec, self._budget.until)
 
     def _set_up_breakpoints(self, bench: Bench) -> None:
@@ -252,8 +252,8 @@ class RealQuestions:
             # In place of the heavy load, the first pair for costs looks for a failure that needs no fault.
             costs.add_pair(bench, self.seed)
         if subject.base and not subject.is_runtime and _is_worth_comparing(bench):
-            with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
-                deployments.run(inquiry)
+            with self._asking(DEPLOYABLE):
+                deployments.run(self.seed)
 
     def _compare_costs(self, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
         space = bench.prepared.space
@@ -263,8 +263,9 @@ class RealQuestions:
             summary = "Without drivers there are no operations to measure; add some with --checks."
             lack = Limitation(Kind.NO_VERDICT, "no requests were sent", "add drivers with --checks")
             return Answer(summary=summary, skipped=True, limitations=[lack])
-        with self._asking(SLOWER, self._seconds_for_costs(bench)) as inquiry:
-            return costs.answer(inquiry, bench, tolerances, self.accepting)
+        with self._asking(SLOWER):
+            until = time.monotonic() + self._seconds_for_costs(bench)
+            return costs.answer(bench, self.seed, until, tolerances, self.accepting)
 
     def _seconds_for_costs(self, bench: Bench) -> float:
         usual_s = REAL_COSTS_SHARE * self.subject.seconds
@@ -276,25 +277,15 @@ class RealQuestions:
         if subject.base and not (subject.is_runtime or bench.base_failure or bench.has_failed):
             self.note(f"{subject.spec.name}: comparing the syncs of both versions")
             comparison = SyncComparison(bench, self.seed)
-            self._syncs = Answer(
-                summary="", findings=comparison.findings(), limitations=comparison.limitations
-            )
-        return self._syncs
+            self._remarks.findings += comparison.findings()
+            self._remarks.limitations += comparison.limitations
+        return self._remarks
 
     def _stops_change(self, answer: Answer) -> bool:
         """Mark the findings that a checked-in line accepts, and return whether a failure remains."""
         for finding in answer.findings:
             acceptance.accept(self.accepting, self.subject.spec.name, finding)
         return answer.verdict == "invalid"
-
-    def _answer_whether_correct(self, hunt: RealHunt) -> Answer:
-        """Return the hunt's answer, together with the results of the steps that have no question of their own."""
-        answer = hunt.answer()
-        answer.limitations += self._preparation_limitations
-        answer.findings += self._setup_findings
-        answer.findings += self._syncs.findings
-        answer.limitations += self._syncs.limitations
-        return answer
 
     def _answer_whether_tested(self, bench: Bench, hunt: RealHunt, *, required: bool) -> Answer:
         if bench.has_failed:
@@ -306,21 +297,13 @@ class RealQuestions:
         return change_coverage.answer(self.subject, tried, runs, self.directory, required=required)
 
     @contextmanager
-    def _asking(self, question: str, seconds: float) -> Iterator[Inquiry]:
-        """Announce a question, yield its input with so many seconds, and record how long the block takes."""
-        subject = self.subject
+    def _asking(self, question: str) -> Iterator[None]:
+        """Announce a question, and record how long the block takes."""
         began = time.monotonic()
-        left_s = max(0, self._budget.until - began)
-        self.note(f"{subject.spec.name}: {STATEMENTS[question]}? ({left_s:.0f} s left)")
-        yield Inquiry(
-            spec=subject.spec,
-            base=subject.base or "",
-            seed=self.seed,
-            jobs=1,
-            directory=self.directory,
-            until=began + max(1.0, seconds),
-            note=self._note_indented,
+        self.note(
+            f"{self.subject.spec.name}: {STATEMENTS[question]}? ({max(0, self._budget.left_s):.0f} s left)"
         )
+        yield
         self._seconds_by_question[question] = time.monotonic() - began
 
     def _note_indented(self, text: str) -> None:

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from harness.gating.attribution import Attribution
 from harness.gating.budget import Budget
 from harness.gating.known_failures import BaseHistory, KnownFailures
-from harness.gating.real.executing.repetitions import RealBackend
 from harness.gating.real.executing.runs import RealRun, Runs
+from harness.gating.real.repetitions import RealBackend
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.hunting.preparing.preparation import Prepared
 from harness.planning.spec import RunSpec

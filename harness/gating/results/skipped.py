@@ -10,6 +10,8 @@ from harness.gating.versions.edits import Edit
 from harness.limitations import Kind, Limitation
 
 ALREADY_FAILED = "The change had already failed."
+EARLY_END = "The search for failures ended early, because the change failed for another reason."
+NO_INVARIANTS = "Without invariants, only harm to clients was checked."
 
 
 def without_base() -> Answer:
@@ -43,26 +45,12 @@ def is_after_failure(answer: Answer) -> bool:
     return answer.summary == ALREADY_FAILED and not answer.findings and not answer.limitations
 
 
-def add_early_end(answer: Answer) -> None:
-    """Add to a hunt's answer that the hunt was not resumed, because another question had failed."""
-    text = " The search for failures ended early, because the change failed for another reason."
-    answer.summary += text
-    answer.brief += text
-
-
-def add_no_invariants(answer: Answer) -> None:
-    """Add to a hunt's answer that it could find only the mistakes that clients see."""
-    text = " Without invariants, only harm to clients was checked."
-    answer.summary += text
-    answer.brief += text
-
-
 def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
     """Add a warning for each of these edits to code that only real nodes run."""
     for edit in dict.fromkeys(edits):
         name = edit.function or "this file"
         text = f"The change to {name} was not tested under faults: only real nodes run it."
-        answer.findings.append(Finding(text=text, level="warning", places=[_first_statement(edit)]))
+        answer.findings.append(Finding(text=text, level="warning", places=edit.places[:1]))
 
 
 def add_data_files(answer: Answer, files: Sequence[str]) -> None:
@@ -72,7 +60,7 @@ def add_data_files(answer: Answer, files: Sequence[str]) -> None:
         "Review this edit by hand."
     )
     for file in files:
-        answer.findings.append(Finding(text=text, level="warning", places=[_first_line(file)]))
+        answer.findings.append(Finding(text=text, level="warning", places=[SourceRange(file, 1, 1)]))
 
 
 def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
@@ -81,15 +69,3 @@ def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
         subject = f"both versions use the module that is generated from the changed {files[0].name}"
         remedy = "remove that module from .gitignore, and commit it to the base first"
         answer.limitations.append(Limitation(Kind.NOT_SEPARATED, subject, remedy))
-
-
-def _first_statement(edit: Edit) -> SourceRange:
-    if not edit.statements:
-        return _first_line(edit.file)
-    first, last = edit.statements[0]
-    return SourceRange(edit.file, first, last)
-
-
-def _first_line(file: str) -> SourceRange:
-    """Return the place for a finding that is about a whole file."""
-    return SourceRange(file, first=1, last=1)

@@ -26,6 +26,8 @@ LINE = re.compile(
 """A line has the form ``SYSTEM KEY [up to N%] because REASON``."""
 OF_A_SYNC = "sync:"
 """A key with this prefix names a file or directory that the change no longer syncs to disk."""
+MIXED_VERSIONS_KEY = "mixed-versions"
+"""A failure has this key if it needs both versions, although each can decode what the other writes."""
 PLACEHOLDER = "REASON"
 """A suggested line has this word as its reason, and is rejected until the user replaces it."""
 HEADROOM = 1.25

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 from collections.abc import Callable, Collection
 from fnmatch import fnmatchcase
@@ -15,6 +16,7 @@ from harness.gating.versions.builds import digest, files_below
 from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
 from harness.planning import compose_upgrades, versions
 from harness.planning.cache import cache_directory
+from harness.planning.project_root import PROJECT_FILE
 from splitbrain_io.stored_files import is_stored
 
 IGNORED_FILE = "splitbrain-ignored.txt"
@@ -27,6 +29,10 @@ NEVER_RUN = (
 )
 JUNIT_FILE = "junit.xml"
 """the name in CI, whose artifact is unpacked in a clone"""
+UNIT_TEST = re.compile(r"(^|/)(tests?/|__tests__/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.\w+$")
+"""This matches the names of unit tests, which no build, node or client is expected to read."""
+BOOKKEEPING = (".gitignore", IGNORED_FILE, PROJECT_FILE)
+"""No build, node or client is expected to read these files."""
 
 
 class ChangedFiles:
@@ -45,6 +51,13 @@ class ChangedFiles:
         differing = list(filter(self._differs, sorted(self.old.keys() | self.new.keys())))
         self.skipped = list(filter(self.needs_no_run, differing))
         self.changed = [name for name in differing if not self.needs_no_run(name)]
+
+    @property
+    def expected_to_be_read(self) -> list[str]:
+        """The changed files, apart from unit tests and ``BOOKKEEPING``."""
+        return [
+            name for name in self.changed if Path(name).name not in BOOKKEEPING and not UNIT_TEST.search(name)
+        ]
 
     def needs_no_run(self, name: str) -> bool:
         return _is_listed(name, self._ignored) or any(fnmatchcase(name, pattern) for pattern in NEVER_RUN)

@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from harness.gating.answers import SourceRange
+
 TOP_LEVEL = ""
 """in place of a function's name: the statements that run when the file is imported"""
 BLOCKS = ("body", "orelse", "finalbody", "handlers", "cases")
@@ -48,6 +50,11 @@ class Edit(msgspec.Struct, frozen=True):
     @property
     def statements(self) -> list[tuple[int, int]]:
         return sorted({*self.changed, *self.gaps})
+
+    @property
+    def places(self) -> list[SourceRange]:
+        """The lines of its statements, or else the first line of the file."""
+        return [SourceRange(self.file, *span) for span in self.statements or [(1, 1)]]
 
 
 def edits(file: str, before: bytes, after: bytes) -> list[Edit]:

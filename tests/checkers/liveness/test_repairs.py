@@ -8,9 +8,9 @@ import pytest
 from checkers.liveness.startup import Startup
 from harness.executing.entries.workload_totals import CheckedScope, WorkloadTotals
 from harness.gating.answers import Answer
+from harness.gating.change_hunt import tolerated_by
 from harness.gating.output import reports
 from harness.gating.results.decision import CORRECT, Section
-from harness.gating.simulated.failures.correctness import tolerated_by
 from harness.running.verdict.startup_log_redaction import EXAMPLE_MAX, with_safe_examples
 from tests.checkers.histories import History
 from tests.checkers.traces import judge

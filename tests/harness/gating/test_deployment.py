@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.gating.answers import Answer, Inquiry
+from harness.gating.answers import Answer
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.upgrades import deployment, process_upgrades, simulated_upgrades
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
@@ -64,11 +65,11 @@ def edited(text: str, edits: tuple[str, ...]) -> str:
 
 
 def ask(
-    directory: Path, system: str, *, host_changed: bool = False, seconds: float = 600, **fields
+    directory: Path, system: str, *, host_changed: bool = False, seconds: float = 600, shared=(), **fields
 ) -> Answer:
     until = time.monotonic() + seconds
     spec = RunSpec(system=system, **fields)
-    inquiry = Inquiry(spec, str(directory / "old"), 1, 1, directory / "runs", until, print)
+    inquiry = Inquiry(spec, str(directory / "old"), 1, 1, directory / "runs", until, print, shared=shared)
     return deployment.answer(inquiry, host_changed=host_changed)
 
 
@@ -144,6 +145,13 @@ def test_a_failure_that_the_base_has_is_a_warning(deploy):
     answer = deploy(*CRASH, old=CRASH)
     assert set(keys(answer)) == {("warning", "")}
     assert answer.verdict != "invalid"
+
+
+@pytest.mark.nightly
+def test_a_base_that_uses_a_changed_file_does_not_excuse_a_failed_upgrade(deploy):
+    answer = deploy(*CRASH, old=CRASH, shared=["limits.json"])
+    assert answer.verdict == "unknown"
+    assert "limits.json" in answer.undecided
 
 
 @pytest.mark.nightly

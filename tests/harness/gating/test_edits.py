@@ -8,7 +8,7 @@ from textwrap import dedent, indent
 
 import pytest
 
-from harness.gating.simulated.coverage import unexecuted_statements
+from harness.gating import unexecuted_statements
 from harness.gating.versions.edits import TOP_LEVEL, edits
 from harness.sim import probes
 from splitbrain_loader.references import module_of

@@ -9,8 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from harness.campaigns.results import campaign_limitations
+from harness.gating import unexecuted_statements
 from harness.gating.results.decision import ANNOTATIONS_MAX, CORRECT, EXERCISED, Section
-from harness.gating.simulated.coverage import required_cases, timing_changes, unexecuted_statements
+from harness.gating.simulated.coverage import required_cases, timing_changes
 from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
 from harness.gating.versions.change import Change
 from harness.limitations import Kind, Limitation

@@ -212,10 +212,23 @@ def test_a_change_that_touches_no_protocol_runs_nothing(project):
     git(project.root, "checkout", "--quiet", "-b", "ahead")
     project.commit(REFACTORED)
     git(project.root, "checkout", "--quiet", "main")
-    project.commit(f"# a comment\n{CORRECT}", **{"README.md": "text", "tool.py": "X = 1"})
+    project.commit(f"# a comment\n{CORRECT}", **{"README.md": "text", "test_tool.py": "X = 1"})
     assert project.gate("--summary=summary.md", base="ahead").code == 0
     assert json.loads(project.result("gate.json"))["sections"] == []
     assert project.result("summary.md").startswith((project.root / "summary.md").read_text())
+
+
+@pytest.mark.usefixtures("only_the_hunt")
+@pytest.mark.nightly_except("alone")
+@pytest.mark.parametrize(
+    ("source", "result"), [(CORRECT, "not tested"), (REFACTORED, "passed")], ids=["alone", "beside-an-edit"]
+)
+def test_the_verdict_names_a_file_that_the_sampled_runs_did_not_read(project, source, result):
+    project.edit(source)
+    (project.root / "limits.json").write_text("{}")
+    assert project.gate("--minutes=30").code == 0
+    assert json.loads(project.result("gate.json"))["result"] == result
+    assert mentions(project.result("summary.md"), "limits.json", "short runs")
 
 
 def test_what_keeps_the_gate_from_starting_gets_one_line(project, call, tmp_path_factory, monkeypatch):

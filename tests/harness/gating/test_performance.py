@@ -14,9 +14,11 @@ from msgspec.structs import replace
 
 from harness.comparing.metrics import RESOURCES, parse_tolerances
 from harness.errors import UsageError
-from harness.gating.answers import Answer, Inquiry
+from harness.gating.answers import Answer
+from harness.gating.costs.results import ranked
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.costs.paired_runs import ranked, undecided
+from harness.gating.simulated.costs.paired_runs import undecided
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.measuring.scenarios import NO_CATCH_UP, Measurements, measure
 from harness.gating.simulated.measuring.setups import CostSetup, setups
 from harness.planning.spec import RunSpec

@@ -17,7 +17,7 @@ from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import FaultEffects
-from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.answers import Answer, Finding
 from harness.gating.budget import Budget
 from harness.gating.failure_findings import report_cases
 from harness.gating.known_failures import BaseHistory
@@ -28,8 +28,8 @@ from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import Choices, Subject
-from harness.gating.simulated.upgrades.deployment import MIXED_VERSIONS_KEY
 from harness.gating.versions import acceptance
+from harness.gating.versions.acceptance import MIXED_VERSIONS_KEY
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
@@ -105,10 +105,6 @@ def test_a_failure_may_be_accepted_as_old_if_the_base_was_hardly_asked(runs, may
     assert finding.may_be_old == may_be_old
 
 
-def inquiry(until=math.inf):
-    return Inquiry(SPEC, "/", 1, 1, Path(), until, str)
-
-
 @pytest.mark.parametrize(
     ("lacking", "effective", "is_checked"),
     [
@@ -136,7 +132,7 @@ def test_a_run_without_a_verdict_counts_only_if_its_history_was_checked(lacking,
 )
 def test_only_an_incompatibility_can_be_accepted(broken, keys):
     deployments = Deployments(bench_of(failing(**dict.fromkeys(broken.split(), "L"))))
-    deployments.run(inquiry())
+    deployments.run(1)
     answer = deployments.answer([])
     assert [one.key for one in answer.findings if one.stops] == keys
     assert not answer.undecided
@@ -144,7 +140,7 @@ def test_only_an_incompatibility_can_be_accepted(broken, keys):
 
 def test_an_upgrade_is_no_incompatibility_if_the_new_version_fails_alone_once():
     deployments = Deployments(bench_of(failing(canary="L", change=".L.")))
-    deployments.run(inquiry())
+    deployments.run(1)
     assert [(one.stops, one.key) for one in deployments.answer([]).findings] == [(True, "")]
 
 
@@ -154,7 +150,7 @@ def test_each_workload_that_the_user_names_is_upgraded():
     bench.subject.choices = Choices(workloads=names)
     bench.prepared = Prepared(SearchSpace(SPEC, names, {}))
     deployments = Deployments(bench)
-    deployments.run(inquiry())
+    deployments.run(1)
     assert {run.spec.workload for run in bench.runs.ended} == set(names)
     assert mentions(deployments.answer([]).summary, *names)
 
@@ -162,7 +158,7 @@ def test_each_workload_that_the_user_names_is_upgraded():
 @pytest.mark.parametrize(("pattern", "verdict"), [("?.", "valid"), ("?", "unknown")])
 def test_an_upgrade_without_a_verdict_gets_one_more_try(pattern, verdict):
     deployments = Deployments(bench_of(failing(rolling=pattern)))
-    deployments.run(inquiry())
+    deployments.run(1)
     assert deployments.answer([]).verdict == verdict
 
 
@@ -173,7 +169,7 @@ def test_an_upgrade_that_failed_without_cpu_is_attributed_like_any_other_failure
     deployments = Deployments(
         bench_of(lambda name: starved if name in ("rolling", "mixed") and next(failures) else {})
     )
-    deployments.run(inquiry())
+    deployments.run(1)
     answer = deployments.answer([])
     assert (answer.verdict, len(answer.findings)) == (verdict, 1)
 
@@ -181,7 +177,7 @@ def test_an_upgrade_that_failed_without_cpu_is_attributed_like_any_other_failure
 def test_a_new_failure_ends_the_other_questions():
     bench = bench_of(failing(change="L", canary="?"))
     deployments = Deployments(bench)
-    deployments.run(inquiry())
+    deployments.run(1)
     assert not bench.runs.admission.is_closed
     assert attributed(bench).verdict == "invalid"
     assert bench.runs.admission.is_closed
@@ -192,7 +188,7 @@ def test_a_new_failure_ends_the_other_questions():
 def test_the_summary_names_skipped_runs_and_partitions_without_effect(effective):
     entry = SimpleNamespace(fault_effects={"partition": FaultEffects(effective=effective, ineffective=1)})
     deployments = Deployments(bench_of(lambda _: {"entry": entry}))
-    deployments.run(inquiry())
+    deployments.run(1)
     summary = deployments.answer([]).summary
     assert "not tested" in summary
     assert ("no effect" in summary) == (not effective)
@@ -214,7 +210,7 @@ def test_only_the_exceptions_of_mixed_clusters_are_reported(tmp_path):
 def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(change, is_a_bug):
     bench = bench_of(failing(rollback="L", change=change))
     deployments = Deployments(bench, ["rollback"])
-    deployments.run(inquiry())
+    deployments.run(1)
     assert [finding.key for finding in deployments.answer([]).findings] == ["rollback"] * (not is_a_bug)
     assert bench.has_new_failure == is_a_bug
     assert (sum(bool(run.failures) for run in bench.runs.ended) > 1) == is_a_bug
@@ -225,7 +221,7 @@ def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(chang
 )
 def test_an_accepted_break_hides_no_failed_rollback(rollback, keys):
     deployments = Deployments(bench_of(failing(rolling="L", rollback=rollback)), [MIXED_VERSIONS_KEY])
-    deployments.run(inquiry())
+    deployments.run(1)
     assert [one.key for one in deployments.answer([]).findings] == keys
 
 
@@ -240,7 +236,7 @@ def compared(metric, factors, most=math.inf, **tolerances):
         figures[costs.SOURCES.get(metric, metric)] *= next(factors) if name == "change" else 1
         return {"figures": figures}
 
-    return costs.answer(inquiry(0), bench_of(script, most=most), tolerances)
+    return costs.answer(bench_of(script, most=most), 1, 0, tolerances)
 
 
 @pytest.mark.nightly_except("latency_p50-factors2-invalid", "latency_p50-factors3-valid")
@@ -281,10 +277,10 @@ def test_too_few_pairs_do_not_pass_nor_does_a_steady_rise_that_lacks_pairs_for_a
 
 @pytest.mark.parametrize(("figures", "verdict"), [({"latency_p50": 1.0}, "valid"), ({}, "unknown")])
 def test_an_earlier_pair_counts_and_only_served_pairs_pass(figures, verdict):
-    bench, asked = bench_of(lambda _: {"figures": figures}), inquiry(0)
-    costs.add_pair(bench, asked.seed)
-    assert costs.answer(asked, bench, {}).verdict == verdict
-    assert [change.spec.seed - asked.seed for _, change in bench.without_faults] == [*range(costs.PAIRS_MIN)]
+    bench = bench_of(lambda _: {"figures": figures})
+    costs.add_pair(bench, 0)
+    assert costs.answer(bench, 0, 0, {}).verdict == verdict
+    assert [change.spec.seed for _, change in bench.without_faults] == [*range(costs.PAIRS_MIN)]
 
 
 @pytest.mark.parametrize("base_starts", [True, False])
@@ -307,7 +303,7 @@ def test_the_gate_goes_on_only_after_an_accepted_failure(limit, ends):
     questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), lines, str)
     bench = bench_of(failing())
     bench.is_rejected = questions._stops_change(compared("cpu", [1.5]))
-    assert costs.answer(inquiry(0), bench, {}).skipped == ends
+    assert costs.answer(bench, 1, 0, {}).skipped == ends
     assert bool(bench.runs.ended) != ends
 
 
@@ -336,5 +332,5 @@ def test_a_failed_upgrade_is_skipped_once_another_run_has_shown_a_new_failure():
     bench = bench_of(failing(change="L", rollback="L"))
     attributed(bench)
     deployments = Deployments(bench)
-    deployments.run(inquiry())
+    deployments.run(1)
     assert deployments.answer([]).skipped

@@ -3,10 +3,9 @@
 import pytest
 
 from checkers.history import Op
-from harness.gating.simulated.costs.paired_runs import WORSE, Result, ranked
-from harness.gating.simulated.costs.rejected_requests import new_rejections
-from harness.gating.simulated.costs.slowdowns import slowdowns
-from harness.gating.simulated.measuring.responses import responses
+from harness.gating.costs.rejected_requests import new_rejections, responses
+from harness.gating.costs.results import WORSE, Result, ranked
+from harness.gating.costs.slowdowns import slowdowns
 from harness.gating.versions import acceptance
 from harness.gating.versions.acceptance import Acceptance
 from tests.text import mentions

@@ -22,8 +22,8 @@ from harness.gating.results.decision import (
     Section,
 )
 from harness.gating.simulated.coverage import timing_changes
-from harness.gating.simulated.coverage.unexecuted_statements import NO_LINE_RAN
 from harness.gating.simulated.upgrades import deployment
+from harness.gating.unexecuted_statements import NO_LINE_RAN
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.space import search_space
 from harness.limitations import Kind, Limitation

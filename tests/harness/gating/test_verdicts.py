@@ -7,6 +7,7 @@ import pytest
 
 from harness.doctor.rows import Row, Status, conclusion
 from harness.gating.answers import Answer
+from harness.gating.costs.results import describe, ranked
 from harness.gating.real.asking import change_coverage
 from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.results import skipped
@@ -55,8 +56,8 @@ def simulated(measurements):
     trial = performance._ShortTrial(setup, performance._short_pair, {}, pairs, peers=[], field_bytes=0)
     trial.peers.append(trial)
     trial.look(last=True)
-    ranking = paired_runs.ranked(trial.results.values())
-    return paired_runs.undecided([trial], ranking), paired_runs.describe(ranking)
+    ranking = ranked(trial.results.values())
+    return paired_runs.undecided([trial], ranking), describe(ranking)
 
 
 def took(*latencies):

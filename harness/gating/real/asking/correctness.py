@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Iterator
-from itertools import islice
+from pathlib import Path
 from threading import Event
 
 from msgspec.structs import replace
@@ -13,9 +14,9 @@ from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.campaigns.output.html_report import campaign_report
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.planned_run import Limits
-from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.answers import Answer, Finding
 from harness.gating.budget import FIRST_TURN_SHARE, QUESTION_S
-from harness.gating.change_hunt import ChangeHunt, QuietProgress, tolerated_by, warnings_of
+from harness.gating.change_hunt import ChangeHunt, QuietProgress
 from harness.gating.failure_findings import report_cases
 from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs
@@ -43,17 +44,18 @@ NEXT_RUN_MARGIN_S = 30.0
 class RealHunt(ChangeHunt):
     """A hunt that ends at the first new failure that recurs. It uses the clusters that other questions leave."""
 
-    def __init__(self, inquiry: Inquiry, bench: Bench) -> None:
+    def __init__(self, bench: Bench, seed: int, directory: Path, seconds: float) -> None:
         self.may_saturate = False
         """This becomes true once the other questions have their measurements, which a saturating run would spoil."""
         self.runs: list[RealRun] = []
         self.first_turn = Event()
         """This is set after ``FIRST_TURN_SHARE`` of the budget and ``RUNS_MIN`` runs, or when the hunt ends."""
-        self._inquiry = inquiry
+        self._seed = seed
+        self._until = time.monotonic() + seconds
         self._bench = bench
         self._limitations: list[Limitation] = []
-        self.scheduler = self._create_scheduler(inquiry.left_s())
-        super().__init__(self.scheduler, bench.attribution, inquiry.directory, Limits())
+        self.scheduler = self._create_scheduler(seconds)
+        super().__init__(self.scheduler, bench.attribution, directory, Limits())
 
     def _create_scheduler(self, budget_s: float) -> ApplicationScheduler | RealScheduler:
         bench = self._bench
@@ -63,13 +65,12 @@ class RealHunt(ChangeHunt):
         bounds = Bounds(budget_s, clusters=bench.runs.admission)
         progress = QuietProgress(space, console(), budget_s)
         goal = Goal(may_saturate=lambda: self.may_saturate)
-        seed = self._inquiry.seed
         scheduler: ApplicationScheduler | RealScheduler
         is_application = bool(space.turns)  # Only an application has this list of faults on its services.
         if is_application:
-            scheduler = ApplicationScheduler(prepared, seed, bounds, progress, goal)
+            scheduler = ApplicationScheduler(prepared, self._seed, bounds, progress, goal)
         else:
-            scheduler = RealScheduler(prepared, seed, bounds, progress, goal, recipes=OF_A_GATE)
+            scheduler = RealScheduler(prepared, self._seed, bounds, progress, goal, recipes=OF_A_GATE)
         scheduler.examines_up_to_s = USUAL_S
         return scheduler
 
@@ -87,7 +88,7 @@ class RealHunt(ChangeHunt):
 
     def _test_runtime(self) -> None:
         """Execute the fixed runs that precede the hunt if the change edits the runtime."""
-        specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
+        specs = dict(runtime_runs(self.scheduler.space, self._seed))
         for run in self._bench.runs.execute(specs, together=1):
             self.runs.append(run)
             self._bench.examine(run)
@@ -115,10 +116,9 @@ class RealHunt(ChangeHunt):
         lacks_runs = self._valid_runs < max(1, minimum_work.runs) or self._runs_that_tested_faults < RUNS_MIN
         lacks_work = lacks_runs or bool(self._untried_fault_types())
         last = self.runs[-1].entry if self.runs else None
-        available_s = self._bench.runs.until - QUESTION_S / 2 - self._inquiry.until
-        return max(0.0, available_s) if lacks_work else 0.0, 2 * (
-            last.elapsed_s if last else 0
-        ) + NEXT_RUN_MARGIN_S
+        available_s = self._bench.runs.until - QUESTION_S / 2 - self._until
+        next_run_s = 2 * (last.elapsed_s if last else 0) + NEXT_RUN_MARGIN_S
+        return max(0.0, available_s) if lacks_work else 0.0, next_run_s
 
     @property
     def _valid_runs(self) -> int:
@@ -158,21 +158,13 @@ class RealHunt(ChangeHunt):
     def answer(self) -> Answer:
         """Return what the hunt and the attribution of all failures have shown."""
         bench = self._bench
-        state = self.runner.state
         runs_with_verdict = sum(not run.unknown for run in self.runs)
-        answer = Answer(
-            summary=self._summary(),
-            brief=f"No new failure in {count(runs_with_verdict, 'run')} on real clusters.",
-            report=str(campaign_report(self.runner.folder)) if state.runs else "",
-        )
-        if bench.is_rejected:
-            skipped.add_early_end(answer)
-        if bench.is_rejected or not bench.has_failed:
-            answer.limitations += islice(self._doubts(), 1)
-            answer.limitations += warnings_of(state.runs, state.tried)
+        brief = f"No new failure in {count(runs_with_verdict, 'run')} on real clusters."
+        answer = self.begin_answer(self._summary(), brief, may_pass=bench.is_rejected or not bench.has_failed)
+        answer.report = str(campaign_report(self.runner.folder)) if self.runner.state.runs else ""
         answer.limitations += self._limitations
-
-        answer.tolerated = tolerated_by(state.tried)
+        if bench.is_rejected:
+            answer.add_remark(skipped.EARLY_END)
         pairs = tolerated_events.paired(bench.runs.ended)
         paired_runs_of_change = [change for _base, change in pairs]
         answer.notable = list(tolerated_events.notable([*self.runs, *paired_runs_of_change], pairs))
@@ -209,20 +201,8 @@ class RealHunt(ChangeHunt):
             yield minimum_work.shortfall(subject, share_done, self.hunted_s)
         yield from minimum_work.lack_of_runs(self._valid_runs, self.hunted_s)
 
-    def _doubts(self) -> Iterator[Limitation]:
-        """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure.
-
-        The first suffices. Of those on missing work, it is the one that needs the largest budget.
-        """
-        state = self.runner.state
-        for entry in state.runs:
-            could_not_run = entry.failed or entry.refused
-            if could_not_run:
-                yield Limitation(Kind.NO_VERDICT, entry.why)
-        yield from self.runner.failures.lapsed()
-        if state.tried:
-            for failure in state.tried.unconfirmed:
-                yield Limitation(Kind.UNCONFIRMED, failure)
+    def lacks(self) -> Iterator[Limitation]:
+        """Of the parts of the minimum work, the one that needs the largest budget comes first."""
         reasons_for_no_verdict = [run.unknown for run in self.runs if run.unknown]
         if len(reasons_for_no_verdict) > len(self.runs) / 2:
             example = reasons_for_no_verdict[0]

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -13,30 +15,22 @@ from harness.comparing.metrics import WIDE_TOLERANCE
 from harness.comparing.sequential import LOOKS, look
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.errors import UsageError
-from harness.gating.answers import Answer, Inquiry
-from harness.gating.real.executing.runs import RealRun, plain_run
-from harness.gating.real.shared_state import Bench
-from harness.gating.results import skipped
-from harness.gating.simulated.costs.paired_runs import (
+from harness.gating.answers import Answer
+from harness.gating.costs.rejected_requests import Response, new_rejections, responses
+from harness.gating.costs.results import (
     HEADINGS,
     UNDECIDED,
     WORSE,
-    CostTrial,
-    Ended,
-    NextTurn,
     Result,
     describe,
     lack_of_pairs,
     ranked,
-    run_pairs,
-    series_of,
     with_floor,
 )
-from harness.gating.simulated.costs.rejected_requests import new_rejections
-from harness.gating.simulated.costs.slowdowns import slowdowns
-from harness.gating.simulated.measuring.responses import Response, responses
-from harness.gating.simulated.measuring.scenarios import Measurements
-from harness.gating.simulated.measuring.setups import CostSetup
+from harness.gating.costs.slowdowns import slowdowns
+from harness.gating.real.executing.runs import RealRun, plain_run
+from harness.gating.real.shared_state import Bench
+from harness.gating.results import skipped
 from harness.gating.versions.acceptance import Acceptance
 from harness.hunting.search_space.load import PATIENCE_S
 from harness.hunting.search_space.space import SearchSpace
@@ -64,28 +58,8 @@ RUN_S = 5.0
 CALM = "without faults"
 """The reports give this name to the setup of these runs."""
 
-Pair = tuple[Measurements, Measurements]
-"""A pair has the measurements of the base, and then those of the change."""
-
-
-class _RealTrial(CostTrial[Measurements]):
-    """Compares the costs of real runs. They are few, so a rank test of all metrics follows every pair."""
-
-    @property
-    def served(self) -> list[Pair]:
-        """The pairs in which both versions served requests."""
-        return [(old, new) for old, new in self.pairs.values() if not (old.stall or new.stall)]
-
-    def add(self, number: int, pair: Pair) -> None:
-        self.pairs[number] = pair
-        results = _compare_metrics(self.served, DECIDING, self.tolerances)
-        self.results = {(result.metric, ""): result for result in results}
-        undecided = [result for result in results if result.outcome == UNDECIDED]
-        has_enough_pairs = len(self.pairs) >= PAIRS_MIN
-        may_be_slower = any(result.change > result.tolerance for result in undecided)
-        self.is_optional = has_enough_pairs and not may_be_slower
-        is_decided = has_enough_pairs and bool(results) and not undecided
-        self.wanted = 0 if is_decided else PAIRS_MAX
+Pair = tuple[RealRun, RealRun]
+"""A pair has a run of the base, and then the same run of the change."""
 
 
 def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
@@ -101,98 +75,81 @@ def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
 
 
 def add_pair(bench: Bench, seed: int) -> None:
-    """Run a pair ahead of the question. ``answer`` counts it among its own."""
-    spec = cost_run(bench.prepared.space, seed, counts_syncs=bench.counts_syncs)
-    bench.without_faults.append(bench.pair(spec))
+    """Run the next pair. ``answer`` also counts those that were run ahead of the question."""
+    seed += len(bench.without_faults)
+    bench.without_faults.append(
+        bench.pair(cost_run(bench.prepared.space, seed, counts_syncs=bench.counts_syncs))
+    )
 
 
 def answer(
-    inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float], accepting: Collection[Acceptance] = ()
+    bench: Bench,
+    seed: int,
+    until: float,
+    tolerances: Mapping[str, float],
+    accepting: Collection[Acceptance] = (),
 ) -> Answer:
-    """Compare the costs of both versions, and return the answer with a finding for each slowdown."""
-    trial = _run_trial(inquiry, bench, tolerances)
-    if bench.has_failed:
-        return skipped.after_failure()
-    pairs_under_kills = [_measurements_of_pair(base, change) for base, change in bench.under_kills]
-    is_worse = any(result.outcome == WORSE for result in trial.results.values())
-    rejections = _describe_new_rejections(bench.without_faults) if is_worse else ""
-    ranking = ranked(result._replace(rejections=rejections) for result in trial.results.values())
-    undone = _lack_of_service(trial) if len(trial.served) < PAIRS_MIN else lack_of_pairs(ranking)
-    return Answer(
-        summary=_summary(trial),
-        brief=describe(ranking),
-        findings=list(slowdowns(ranking, bench.subject.spec.name, accepting)),
-        limitations=[undone] if undone else [],
-        table=_table(trial, pairs_under_kills),
+    """Compare the costs of both versions, and return the answer with a finding for each slowdown.
+
+    Real runs are few, so a rank test of all metrics follows every pair. The answer is due at ``until``.
+    """
+    pairs = bench.without_faults
+    while not bench.has_failed:
+        served = [pair for pair in pairs if all(map(_has_served, pair))]
+        results = _compare_metrics(served, DECIDING, {**TOLERANCES, **tolerances})
+        if bench.runs.has_time() and _needs_pair(len(pairs), results, until):
+            add_pair(bench, seed)
+            continue
+        is_worse = any(result.outcome == WORSE for result in results)
+        rejections = _describe_new_rejections(served) if is_worse else ""
+        ranking = ranked(result._replace(rejections=rejections) for result in results)
+        undone = _lack_of_service(pairs) if len(served) < PAIRS_MIN else lack_of_pairs(ranking)
+        return Answer(
+            summary=_summary(served, results),
+            brief=describe(ranking),
+            findings=list(slowdowns(ranking, bench.subject.spec.name, accepting)),
+            limitations=[undone] if undone else [],
+            table=[HEADINGS, *(result.row() for result in results), *_only_shown(served, bench.under_kills)],
+        )
+    return skipped.after_failure()
+
+
+def _needs_pair(pairs: int, results: Sequence[Result], until: float) -> bool:
+    """Return whether so many ``pairs`` are too few. Only a metric that looks worse may go on after ``until``."""
+    undecided = [result for result in results if result.outcome == UNDECIDED]
+    may_be_slower = any(result.change > result.tolerance for result in undecided)
+    is_open = bool(undecided) or not results
+    return pairs < PAIRS_MIN or (
+        pairs < PAIRS_MAX and is_open and (may_be_slower or time.monotonic() < until)
     )
-
-
-def _run_trial(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> _RealTrial:
-    """Run pairs until every metric is decided or the time is up. A metric that looks worse may take longer."""
-    first_spec = cost_run(bench.prepared.space, inquiry.seed, counts_syncs=bench.counts_syncs)
-
-    def measure(spec: RunSpec, _scenario: str, _base: str) -> Pair:
-        base, change = bench.pair(spec)
-        bench.without_faults.append((base, change))
-        return _measurements_of_pair(base, change)
-
-    def may_begin(trial: CostTrial[Measurements]) -> bool:
-        is_too_late = trial.is_optional and inquiry.left_s() <= 0
-        return bench.runs.has_time() and not (is_too_late or bench.has_failed)
-
-    def execute(next_turn: NextTurn) -> Iterator[Ended]:
-        while (turn := next_turn()) is not None:
-            trial, number = turn
-            spec = replace(first_spec, seed=first_spec.seed + number)
-            yield turn, trial.measure(spec, CALM, inquiry.base)
-
-    earlier_pairs = list(bench.without_faults)
-    trial = _RealTrial(
-        CostSetup(CALM, first_spec), measure, {**TOLERANCES, **tolerances}, begun=len(earlier_pairs)
-    )
-    for number, (base, change) in enumerate(earlier_pairs):
-        trial.add(number, _measurements_of_pair(base, change))
-    run_pairs([trial], may_begin, execute)
-    return trial
 
 
 def _has_served(run: RealRun) -> bool:
     return "latency_p50" in run.figures
 
 
-def _measurements_of_pair(base: RealRun, change: RealRun) -> Pair:
-    return _measurements_of_run(base), _measurements_of_run(change)
-
-
-def _measurements_of_run(run: RealRun) -> Measurements:
-    stall = ""
-    if not _has_served(run):
-        stall = run.why or "no request was served"
-    values = {(name, ""): value for name, value in run.figures.items()}
-    return Measurements(values, stall, digest=0)
-
-
 def _compare_metrics(
     pairs: Sequence[Pair], names: Iterable[str], tolerances: Mapping[str, float], where: str = CALM
 ) -> list[Result]:
     """Compare those of the named metrics that were measured in both versions."""
-    series = series_of(pairs)
     results = []
     for name in names:
-        figure = SOURCES.get(name, name)
-        if values := series.get((figure, "")):
-            metric = with_floor(name)
+        figure, metric = SOURCES.get(name, name), with_floor(name)
+        values = [
+            (old.figures[figure], new.figures[figure])
+            for old, new in pairs
+            if figure in old.figures and figure in new.figures
+        ]
+        if values:
             rank_test = look(metric, values, metric.allowed(tolerances), LEVEL, last=False)
             results.append(Result.of(rank_test, where, values))
     return results
 
 
-def _describe_new_rejections(pairs: Iterable[tuple[RealRun, RealRun]]) -> str:
+def _describe_new_rejections(served: Sequence[Pair]) -> str:
     """Say which requests the change rejects more often than the base. The text is empty if there are none."""
-    served_pairs = [(base, change) for base, change in pairs if _has_served(base) and _has_served(change)]
-    of_base = _count_responses(base for base, _ in served_pairs)
-    of_change = _count_responses(change for _, change in served_pairs)
-    return new_rejections(of_base, of_change)
+    of_base, of_change = zip(*served, strict=True)
+    return new_rejections(_count_responses(of_base), _count_responses(of_change))
 
 
 def _count_responses(runs: Iterable[RealRun]) -> Counter[Response]:
@@ -203,30 +160,27 @@ def _count_responses(runs: Iterable[RealRun]) -> Counter[Response]:
     return counts
 
 
-def _summary(trial: _RealTrial) -> str:
-    measured = [result.metric for result in trial.results.values()]
-    summary = f"Compared {listing(measured) or 'nothing'} in {count(len(trial.served), 'pair')} of runs"
-    if trial.served:
-        summary += f" of {trial.setup.spec.workload}"
+def _summary(served: Sequence[Pair], results: Sequence[Result]) -> str:
+    measured = [result.metric for result in results]
+    summary = f"Compared {listing(measured) or 'nothing'} in {count(len(served), 'pair')} of runs"
+    if served:
+        summary += f" of {served[0][0].spec.workload}"
     if unmeasured := [name for name in DECIDING if name not in measured]:
         summary += f"; not measured: {', '.join(unmeasured)}"
     return f"{summary}."
 
 
-def _table(trial: _RealTrial, pairs_under_kills: Sequence[Pair]) -> list[list[str]]:
-    """Return the headings, a row for each deciding metric, and then the rows of those that are only shown."""
-    table = [HEADINGS]
-    table += [result.row() for result in trial.results.values()]
-    only_shown = _compare_metrics(trial.served, ["latency_p99"], {})
-    only_shown += _compare_metrics(pairs_under_kills, ["failover", "gap"], {}, "restarts")
-    for result in only_shown:
-        table.append([result.metric, result.where, *result.figures, "none", str(result.pairs), "only shown"])
-    return table
+def _only_shown(served: Sequence[Pair], under_kills: Sequence[Pair]) -> Iterator[list[str]]:
+    """Yield the table's rows for the metrics that decide nothing."""
+    results = _compare_metrics(served, ["latency_p99"], {})
+    results += _compare_metrics(under_kills, ["failover", "gap"], {}, "restarts")
+    for result in results:
+        yield [result.metric, result.where, *result.figures, "none", str(result.pairs), "only shown"]
 
 
-def _lack_of_service(trial: _RealTrial) -> Limitation:
+def _lack_of_service(pairs: Sequence[Pair]) -> Limitation:
     """Say why there are too few pairs for a pass."""
     needed = f"a pass needs {PAIRS_MIN} pairs of runs"
-    if stall := trial.stall(side=0) or trial.stall(side=1):
-        return Limitation(Kind.NO_VERDICT, f"{needed}, but {stall}")
+    if idle := next((run for run in chain(*pairs) if not _has_served(run)), None):
+        return Limitation(Kind.NO_VERDICT, f"{needed}, but {idle.why or 'no request was served'}")
     return Limitation(Kind.TOO_FEW_RUNS, f"{needed}, but time ran out", MORE_TIME)

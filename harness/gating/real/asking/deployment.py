@@ -11,15 +11,15 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from harness.errors import one_line
-from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import FailureCase
-from harness.gating.failure_findings import finding_of, report_cases
+from harness.gating.failure_findings import finding_of_upgrade, report_cases
 from harness.gating.real.executing.runs import RealRun, plain_run
 from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
 from harness.gating.rounds import UPGRADING
-from harness.gating.simulated.upgrades.deployment import MIXED_VERSIONS_KEY
+from harness.gating.versions.acceptance import MIXED_VERSIONS_KEY
 from harness.hunting.recipes.real import bare_quorums
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.search_space.space import SearchSpace, runnable
@@ -51,8 +51,6 @@ CONTROLS = 2
 """If a checked-in line accepts a break, the new version alone must pass the same schedule this many times."""
 WORKLOADS_MAX = 4
 """The upgrade runs cover at most this many of the workloads that a system declares."""
-NO_KEY = ""
-"""A finding has this key if no checked-in line can accept it."""
 
 
 class Deployments:
@@ -68,12 +66,12 @@ class Deployments:
         self._other_cases: list[FailureCase] = []
         """These failures were not shown to be due to the change."""
 
-    def run(self, inquiry: Inquiry) -> None:
+    def run(self, seed: int) -> None:
         """Run the upgrades, and attribute their failures."""
         bench = self._bench
-        self._runs = self._execute(self._upgrade_specs(inquiry.seed))
+        self._runs = self._execute(self._upgrade_specs(seed))
         # An upgrade without a verdict gets one more try, with another seed.
-        next_specs = self._upgrade_specs(inquiry.seed + 1)
+        next_specs = self._upgrade_specs(seed + 1)
         retries = {name: spec for name, spec in next_specs.items() if self._runs[name].unknown}
         self._runs |= self._execute(retries)
 
@@ -139,13 +137,9 @@ class Deployments:
         for case in attribution.examine(run, UPGRADING):
             if case.arms != UPGRADING:  # A repetition of the new version had it, and the hunt reports it.
                 continue
-            origin = attribution.origin(case)
-            if origin == "mixed":
-                text = f"{upgrade} fails where each version alone passes."
-                self._breaks[key] = replace(finding_of(attribution, case, text), key=key)
-            elif origin == "new":  # This is no incompatibility, so no line accepts it.
-                text = f"{upgrade} fails, and so does the new version alone."
-                self._breaks[NO_KEY] = finding_of(attribution, case, text)
+            if attribution.is_new(case):
+                finding = finding_of_upgrade(attribution, case, upgrade, key)
+                self._breaks[finding.key] = finding
             else:
                 self._other_cases.append(case)
         self._bench.stop_if_failed()

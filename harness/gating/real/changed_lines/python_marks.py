@@ -1,7 +1,7 @@
 """Makes the changed statements of Python nodes announce themselves in the node's log, once in each process.
 
 The marks are written into a copy of the source, without moving a line. So they need nothing of the interpreter, work
-in containers, and survive SIGKILL. A failure counts only once the unmarked version has repeated it.
+in containers, and survive SIGKILL. A failure is repeated on the unmarked version.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.gating.simulated.coverage import unexecuted_statements
+from harness.gating import unexecuted_statements
 from harness.gating.versions.edits import TOP_LEVEL, Edit
 from harness.sim.probes import Statement
 from harness.storage.logs import LOG_FILE, REACHED

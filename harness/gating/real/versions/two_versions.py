@@ -16,7 +16,7 @@ from harness.gating.real.changed_lines.python_marks import Marks
 from harness.gating.real.changed_lines.source_lines import changed_lines, language_of
 from harness.gating.real.versions.stack_files import stack_files
 from harness.gating.real.versions.system_and_budget import Choices, Subject
-from harness.gating.real.versions.used_files import UNIT_TEST, Evidence
+from harness.gating.real.versions.used_files import Evidence
 from harness.gating.versions.builds import (
     NO_BUILD,
     Build,
@@ -29,7 +29,7 @@ from harness.gating.versions.builds import (
     link_variables,
 )
 from harness.gating.versions.change import HOST, Change
-from harness.gating.versions.changed_files import ChangedFiles
+from harness.gating.versions.changed_files import UNIT_TEST, ChangedFiles
 from harness.gating.versions.edits import Edit, edits
 from harness.planning import compose_upgrades, versions
 from harness.planning.build_command import IMAGE_VARIABLE

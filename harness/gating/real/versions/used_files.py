@@ -28,15 +28,10 @@ from harness.gating.real.versions.stack_files import StackFiles
 from harness.gating.versions.builds import NO_BUILD, Build
 from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles, is_installed
 from harness.limitations import Kind, Limitation
-from harness.planning.project_root import PROJECT_FILE
 from harness.storage.used_files import read_used
 from nemeses.types.upgrade import NEW, OLD
 from splitbrain_io.english import listing
 
-UNIT_TEST = re.compile(r"(^|/)(tests?/|__tests__/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.\w+$")
-"""This matches the names of unit tests, which no build, node or client is expected to read."""
-BOOKKEEPING = (".gitignore", IGNORED_FILE, PROJECT_FILE)
-"""No build, node or client is expected to read these files."""
 NAMES_MAX = 3
 """A message lists at most this many files."""
 WORDS = {OLD: "the base", NEW: "the change"}
@@ -143,8 +138,7 @@ class Evidence:
 
     def _changed_but_not_run(self) -> list[str]:
         """Return the changed files, apart from unit tests, that no node or client has used directly."""
-        expected_names = [name for name in self.files.changed if _is_expected_to_be_read(name)]
-        return self._unused_names(expected_names, self._used_directly())
+        return self._unused_names(self.files.expected_to_be_read, self._used_directly())
 
     def _used_directly(self) -> set[Path]:
         used = self.by_client | self.by_own_client
@@ -423,10 +417,6 @@ class Evidence:
 
     def _all_builds(self) -> list[Build]:
         return [*self.builds[OLD], *self.builds[NEW]]
-
-
-def _is_expected_to_be_read(name: str) -> bool:
-    return Path(name).name not in BOOKKEEPING and not UNIT_TEST.search(name)
 
 
 def _was_written_by(path: Path, builds: Iterable[Build]) -> bool:

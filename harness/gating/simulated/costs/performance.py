@@ -26,28 +26,26 @@ from harness.errors import UsageError, one_line
 from harness.executing.jobs import Batch, JobError
 from harness.executing.planned_run import Limits
 from harness.executing.time_and_memory_limits import SpentError, within
-from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.simulated.costs import paired_runs, resource_decision
-from harness.gating.simulated.costs.long_scenarios import long_setups, measure_pair
-from harness.gating.simulated.costs.paired_runs import (
+from harness.gating.answers import Answer, Finding
+from harness.gating.costs.rejected_requests import Response, new_rejections
+from harness.gating.costs.results import (
     HEADINGS,
     STALLS,
     WORSE,
-    CostTrial,
-    Ended,
-    NextTurn,
     Ranking,
     Result,
-    Series,
-    Turn,
+    describe,
+    ranked,
     with_floor,
 )
-from harness.gating.simulated.costs.rejected_requests import new_rejections
+from harness.gating.costs.slowdowns import slowdowns
+from harness.gating.simulated.costs import paired_runs, resource_decision
+from harness.gating.simulated.costs.long_scenarios import long_setups, measure_pair
+from harness.gating.simulated.costs.paired_runs import CostTrial, Series
 from harness.gating.simulated.costs.resource_decision import LongTrial
-from harness.gating.simulated.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import stress_setups
-from harness.gating.simulated.measuring.responses import Response
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.measuring.scenarios import (
     NO_CATCH_UP,
     REPAIR_MESSAGES,
@@ -57,14 +55,12 @@ from harness.gating.simulated.measuring.scenarios import (
 )
 from harness.gating.simulated.measuring.setups import setups
 from harness.gating.versions.acceptance import Acceptance
-from harness.gating.versions.edits import Edit
 from harness.limitations import Kind, Limitation
 from harness.planning.other_version import in_version
 from harness.planning.random_settings import drawn_settings
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import CONFIG
 from harness.planning.spec import RunSpec
-from harness.storage.store import slug
 from nodes.description import System
 from splitbrain_io.english import count, listing
 
@@ -185,14 +181,11 @@ class _ShortTrial(CostTrial[Measurements]):
 
 
 def answer(
-    inquiry: Inquiry,
-    tolerances: Mapping[str, float],
-    changed: Sequence[Edit] = (),
-    accepting: Collection[Acceptance] = (),
+    inquiry: Inquiry, tolerances: Mapping[str, float], accepting: Collection[Acceptance] = ()
 ) -> Answer:
     """Compare the working tree with the base. ``tolerances`` has the percentages that the user has set.
 
-    The statements of ``changed`` must have probes.
+    The changed statements must have probes.
     """
     old, new = inquiry.systems
     chosen = setups(inquiry.spec, inquiry.base, old, new)
@@ -210,7 +203,7 @@ def answer(
         f"measuring both versions in {count(len(short) + len(long), 'setup')}, and then under faults"
     )
     setups_with_faults = stress_setups(inquiry, [trial.setup for trial in long])
-    stress = StressTrials(setups_with_faults, changed, tolerances)
+    stress = StressTrials(setups_with_faults, inquiry.changed, tolerances)
     _run_pairs(inquiry, [*long, *short, *stress.all], stress.update)
 
     unmeasured = list(_unmeasured_warnings([*short, *long]))
@@ -222,14 +215,14 @@ def answer(
             trial.look(last=True)
     short_results = [result for trial in short for result in trial.results.values()]
     long_results = resource_decision.worst(long).values()
-    ranking = paired_runs.ranked([*short_results, *long_results])
+    ranking = ranked([*short_results, *long_results])
 
     warnings = [*resource_decision.possible_leaks(long, new.as_protocol), *unmeasured, *stress.errors()]
     undone = paired_runs.undecided([*short, *long], ranking)
     return Answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),
-        findings=[*slowdowns(ranking, slug(new.name), accepting), *warnings],
-        brief=paired_runs.describe(ranking),
+        findings=[*slowdowns(ranking, inquiry.name, accepting), *warnings],
+        brief=describe(ranking),
         limitations=[*([undone] if undone else []), *_untried_settings(inquiry)],
         table=_table(ranking),
     )
@@ -254,41 +247,41 @@ def _table(ranking: Ranking) -> list[list[str]]:
 
 def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: Callable[[], None]) -> None:
     """Run the trials' pairs in the workers, while there is time."""
-    running: dict[str, Turn] = {}
+    running: dict[str, tuple[CostTrial[Any], int]] = {}
     stress_s = STRESS_SHARE * inquiry.left_s()
     stress_until = math.inf  # it is set when the first optional trial begins
 
     def may_begin(trial: CostTrial[Any]) -> bool:
         is_late = trial.is_optional and not trial.begun and time.monotonic() > stress_until
-        return inquiry.left_s() > 0 and not is_late
+        return trial.begun < trial.wanted and inquiry.left_s() > 0 and not is_late
 
-    def job_of(turn: Turn | None) -> Batch | None:
+    def next_pair() -> Batch | None:
         nonlocal stress_until
-        if turn is None:
+        trial = min(filter(may_begin, trials), key=lambda trial: trial.urgency, default=None)
+        if trial is None:
             return None
-        trial, number = turn
         if trial.is_optional:
             stress_until = min(stress_until, time.monotonic() + stress_s)
-        name = f"{trial.setup}, pair {number}{trial.suffix}"
-        running[name] = turn
+        name = f"{trial.setup}, pair {trial.begun}{trial.suffix}"
+        running[name] = trial, trial.begun
+        trial.begun += 1
         seed = Streams(inquiry.seed).stream(name).bits() >> 1  # 63 bits fit in a signed 64-bit integer.
         spec = replace(trial.setup.spec, seed=seed)
         measure_both = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
-        work = partial(_measure_in_time, measure_both, inquiry.left_s())
-        return Batch(name, work, spec)
-
-    def execute(next_turn: NextTurn) -> Iterator[Ended]:
-        for ended in executor.results(lambda: job_of(next_turn())):
-            yield running.pop(ended.job.name), ended.result
+        return Batch(name, partial(_measure_in_time, measure_both, inquiry.left_s()), spec)
 
     with inquiry.executor() as executor:
-        paired_runs.run_pairs(trials, may_begin, execute, after_pair)
+        for job, pair, *_ in executor.results(next_pair):
+            trial, number = running.pop(job.name)
+            if isinstance(pair, JobError):
+                trial.error, trial.wanted = pair.message, 0
+            elif pair is not None:
+                trial.add(number, pair)
+                after_pair()
 
 
 def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
-    old = measure(in_version(spec, base), scenario)
-    new = measure(spec, scenario)
-    return old, new
+    return measure(in_version(spec, base), scenario), measure(spec, scenario)
 
 
 def _measure_in_time[T](measure_both: Callable[[], T], left_s: float) -> T | JobError | None:

@@ -10,17 +10,11 @@ from dataclasses import dataclass, field
 
 from harness.comparing.metrics import METRICS
 from harness.gating.answers import Finding
+from harness.gating.costs.results import NOT_WORSE, OUTCOMES, UNDECIDED, WORSE, Result
 from harness.gating.simulated.class_source_lookup import uses_of
 from harness.gating.simulated.costs.leaks import added_growth
 from harness.gating.simulated.costs.long_scenarios import BOUNDED, Pair, Usage
-from harness.gating.simulated.costs.paired_runs import (
-    NOT_WORSE,
-    OUTCOMES,
-    UNDECIDED,
-    WORSE,
-    CostTrial,
-    Result,
-)
+from harness.gating.simulated.costs.paired_runs import CostTrial
 from harness.gating.simulated.costs.resource_metrics import MetricDifference, differences
 from harness.gating.simulated.measuring.scenarios import Key
 from harness.gating.simulated.measuring.stress_faults import ELECTIONS, MANY_MEMBERS

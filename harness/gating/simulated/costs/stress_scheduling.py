@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import partial
 
+from harness.gating import unexecuted_statements
 from harness.gating.answers import Finding
-from harness.gating.simulated.costs.paired_runs import WORSE
+from harness.gating.costs.results import WORSE
 from harness.gating.simulated.costs.resource_decision import LongTrial
 from harness.gating.simulated.costs.stress_escalation import measure_stress
 from harness.gating.simulated.costs.stress_setups import StressSetups
-from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS
 from harness.gating.versions.edits import TOP_LEVEL, Edit
 from splitbrain_io.english import count

@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.gating.answers import Inquiry
 from harness.gating.simulated.costs.long_scenarios import BOUNDED, GROWING, LITTLE_DATA, SYNC_MS, TRIP_MS
 from harness.gating.simulated.costs.stress_escalation import REQUESTS
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.measuring.setups import CostSetup, served, with_workload
 from harness.gating.simulated.measuring.stress_faults import (
     BACKLOGS,

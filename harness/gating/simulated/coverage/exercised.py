@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from harness.gating.answers import Answer, Finding, Inquiry, SourceRange
+from harness.gating import unexecuted_statements
+from harness.gating.answers import Answer, Finding, SourceRange
 from harness.gating.results.decision import ANNOTATIONS_MAX
-from harness.gating.simulated.coverage import timing_changes, unexecuted_statements
+from harness.gating.simulated.coverage import timing_changes
 from harness.gating.simulated.coverage.required_cases import CoverageCase
 from harness.gating.simulated.failures.correctness import DIFFERING_MIN, ChangeHunter
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.versions.edits import Edit
 from harness.sim.probes import Statement
 from harness.sim.triggers import Sightings, Trigger
@@ -38,7 +40,7 @@ class ProtocolComparison(NamedTuple):
 
 def differing_runs(inquiry: Inquiry, hunter: ChangeHunter) -> int | None:
     """Count the runs of a hunt that differed from the base. If few did, look for a difference in timing."""
-    if not hunter.has_base:
+    if not inquiry.has_base:
         return None
     differing = hunter.scheduler.differing
     if differing >= DIFFERING_MIN:

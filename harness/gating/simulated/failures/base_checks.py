@@ -13,14 +13,14 @@ import msgspec
 
 from harness.campaigns.failures.reruns import FIRST_RERUN_NUMBER
 from harness.errors import HarnessError, UsageError
-from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.answers import Answer, Finding
 from harness.gating.simulated.failures import correctness
 from harness.gating.simulated.failures.check_edits import CheckEdits, checker_edits, harness_edits
 from harness.gating.simulated.failures.repetitions import signatures_of
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.versions import acceptance
 from harness.gating.versions.acceptance import Acceptance
 from harness.gating.versions.change import Change
-from harness.gating.versions.edits import Edit
 from harness.limitations import Effect, Kind, Limitation
 from harness.planning.checks import INVARIANTS, transfer
 from harness.planning.spec import RunSpec
@@ -67,13 +67,13 @@ class BaseChecks:
             self._add_misfit(answer, why)
         return answer
 
-    def hunted(self, inquiry: Inquiry, changed: Sequence[Edit], *, base_is_complete: bool) -> Answer:
+    def hunted(self, inquiry: Inquiry) -> Answer:
         """Retry the known failures and hunt, both under the base's checks."""
         answer = self.listed()
         spec = msgspec.structs.replace(inquiry.spec, checks_from=inquiry.base)
         inquiry = replace(inquiry, spec=spec, seed=inquiry.seed + SEED_OFFSET)
         try:
-            hunter = correctness.hunt(inquiry, base_is_complete=base_is_complete, changed=changed)
+            hunter = correctness.hunt(inquiry)
         except (UsageError, HarnessError) as e:
             self._add_misfit(answer, str(e))
             return answer
@@ -87,7 +87,7 @@ class BaseChecks:
             self._add_misfit(answer, misfit or broken)
             return answer
         # A failure that a line may accept must not become a known failure of later hunts.
-        found = correctness.answer(inquiry, hunter, changed, remembers=False)
+        found = correctness.answer(inquiry, hunter, remembers=False)
         if is_relaxed:
             found.findings[0].text += " Only the base's checks report it."
         # Declarations also choose a run's faults and time limits, which the change may have withdrawn.

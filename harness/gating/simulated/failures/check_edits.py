@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from checkers import registry as checkers
@@ -70,7 +70,8 @@ class CheckEdits:
         ]
         inside = [
             place
-            for place in _places(self._edits_in(new))
+            for edit in self._edits_in(new)
+            for place in edit.places
             if any(one.first <= place.first <= one.last for one in whole)
         ]
         self._warn(f"The change edits `{new.name}`, which is part of the checks.", inside or whole)
@@ -84,7 +85,7 @@ class CheckEdits:
             for edit in self._edits_in(owner) if methods else ():
                 if edit.function in methods:
                     text = f"The change edits {edit.function}, which only the checks call. {ONLY_NEW}"
-                    self._warn(text, _places([edit]))
+                    self._warn(text, edit.places)
 
     def _edits_in(self, definition: Definition) -> list[Edit]:
         return self._change.edits({definition.file.resolve()} & self._change.sources)
@@ -118,10 +119,6 @@ def _declaration(source: Path, field: str) -> SourceRange:
     return SourceRange(str(source), 1, 1)
 
 
-def _places(edits: Iterable[Edit]) -> list[SourceRange]:
-    return [SourceRange(edit.file, *span) for edit in edits for span in edit.statements or [(1, 1)]]
-
-
 def checker_edits(change: Change, system: System | None = None) -> list[Finding]:
     """List the edits to Splitbrain's checkers, and to the plug-ins among a protocol's monitors."""
     files = set(_changed_in(change, "checkers"))
@@ -133,7 +130,7 @@ def checker_edits(change: Change, system: System | None = None) -> list[Finding]
         Finding(
             text=f"The change edits {edit.function or 'the top level of a file'} in the checkers.",
             level="warning",
-            places=_places([edit]),
+            places=edit.places,
         )
         for edit in change.edits(files)
     ]

@@ -5,8 +5,7 @@ from __future__ import annotations
 import dataclasses
 import os
 import time
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -18,9 +17,9 @@ from harness.errors import HarnessError, UsageError
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import attempt, standalone_job
 from harness.executing.planned_run import Limits
-from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
+from harness.gating.answers import Answer, Finding, numbered_lines
 from harness.gating.attribution import Attribution, FailureCase
-from harness.gating.change_hunt import ChangeHunt, QuietProgress, tolerated_by, warnings_of
+from harness.gating.change_hunt import ChangeHunt, QuietProgress
 from harness.gating.failure_findings import finding_of, report_cases
 from harness.gating.known_failures import KnownFailures
 from harness.gating.results.failed_runs import describe_anomaly
@@ -29,7 +28,7 @@ from harness.gating.rounds import CHANGE, ObservedRun
 from harness.gating.simulated.cause import explanation
 from harness.gating.simulated.failures.repetitions import SimulatedBackend, signatures_of
 from harness.gating.simulated.failures.settings_read_by_change import read_settings
-from harness.gating.versions.edits import Edit
+from harness.gating.simulated.inquiry import Inquiry
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.scheduling.scheduler import Bounds, Goal
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
@@ -66,33 +65,26 @@ EXPLAIN_S = 30.0
 class ChangeHunter(ChangeHunt):
     """A hunt in simulation that ends at the first failure which the change has introduced."""
 
-    def __init__(
-        self, inquiry: Inquiry, *, base_is_complete: bool, is_new: bool, changed: Sequence[Edit]
-    ) -> None:
-        """Prepare a hunt that favours the ``changed`` code.
-
-        ``base_is_complete`` says that the base's runs use nothing that the change edits. ``is_new`` says that the
-        base lacks the protocol. Unless there is a complete base to compare with, every unknown failure is new.
-        """
+    def __init__(self, inquiry: Inquiry) -> None:
+        """Prepare a hunt that favours the changed code. Without a base of its own, every unknown failure is new."""
         prepared = prepare(inquiry.spec, inquiry.until)
-        self.read_settings = read_settings(changed, open_settings(prepared.space))
+        self.read_settings = read_settings(inquiry.changed, open_settings(prepared.space))
         """The changed code reads the protocol's settings with these names."""
         focused_settings = drawn_settings(prepared.space.system).intersection(self.read_settings)
         space = replace(prepared.space, focused_settings=tuple(sorted(focused_settings)))
         prepared = replace(prepared, space=space)
 
-        self.has_base = base_is_complete and not is_new
         self.minimum = MinimumWork()
         """The hunt must do this much work. There is no minimum until ``resume`` begins its second turn."""
         self._aborted_run = ""
         self._first_deadline = inquiry.until
         bounds = Bounds(inquiry.left_s(), first=True)
         progress = QuietProgress(space, console(), bounds.seconds)
-        goal = Goal(None if is_new else inquiry.base)
+        goal = Goal(inquiry.base or None)
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         """This counts the results of the short runs. The runner has an entry for each long run."""
-        backend = SimulatedBackend(inquiry.base, has_base=self.has_base)
+        backend = SimulatedBackend(inquiry.base, has_base=inquiry.has_base)
         known = KnownFailures(space.base, inquiry.history)
         attribution = Attribution(backend, known, inquiry.budget, inquiry.directory, inquiry.note)
         super().__init__(self.scheduler, attribution, inquiry.directory, LONG_RUN_LIMITS)
@@ -138,12 +130,8 @@ class ChangeHunter(ChangeHunt):
         long_runs = (entry for entry in self.runner.entries.values() if not is_rerun(entry.number))
         return self.short.invalid + _count_long_runs(long_runs, "invalid")
 
-    def directory_of(self, entry: Entry) -> Path:
-        """Return the directory of one of the hunt's runs."""
-        return self.runner.folder / entry.folder
-
     def observed(self, entry: Entry) -> ObservedRun:
-        directory = self.directory_of(entry)
+        directory = self.runner.folder / entry.folder
         has_ended_unchecked = entry.verdict == "unknown" and not entry.undecided
         if has_ended_unchecked and not (is_rerun(entry.number) and entry.has_error):
             self._aborted_run = f"{directory}: {entry.why}"
@@ -157,39 +145,45 @@ class ChangeHunter(ChangeHunt):
     def extra_time(self) -> tuple[float, float]:
         return self.minimum.extra_s if self.passed_runs < self.minimum.runs else 0.0, BATCH_S
 
+    def lacks(self) -> Iterator[Limitation]:
+        if self.aborted:
+            yield Limitation(Kind.NO_VERDICT, f"a node may hang ({self.aborted})")
+        yield from self.minimum.lack_of_runs(self.passed_runs, self.hunted_s, at_least=RUNS_MIN)
+        # The invalid runs do not count against the change, because the base has their failures too.
+        unknown_runs = self.scheduler.runs - self.valid_runs - self.invalid_runs
+        if unknown_runs > self.passed_runs:
+            yield Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
+
 
 def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
     return sum(1 for entry in entries if entry.group != SHORT and entry.verdict == verdict)
 
 
-def hunt(
-    inquiry: Inquiry, *, base_is_complete: bool, is_new: bool = False, changed: Sequence[Edit] = ()
-) -> ChangeHunter:
+def hunt(inquiry: Inquiry) -> ChangeHunter:
     """Retry the known failures, then hunt until the time is up or a new failure is found."""
-    hunter = ChangeHunter(inquiry, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
+    hunter = ChangeHunter(inquiry)
     hunter.run(inquiry)
     return hunter
 
 
-def answer(
-    inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], *, remembers: bool = True
-) -> Answer:
+def answer(inquiry: Inquiry, hunter: ChangeHunter, *, remembers: bool = True) -> Answer:
     """Return the answer of a finished hunt, and add its failures to the store's if it ``remembers``.
 
-    A new failure is first minimized, and traced to the ``changed`` code.
+    A new failure is first minimized, and traced to the changed code.
     """
     hunter.runner.finish()
-    checked_runs = hunter.valid_runs + hunter.invalid_runs
     new_failure = hunter.new_failure
-    found = Answer(
-        summary=_summary(hunter),
-        brief=f"No new failure in {count(checked_runs, 'simulated run')} with faults.",
-        findings=[_investigate_new_failure(inquiry, hunter, new_failure, changed)] if new_failure else [],
-        tolerated=tolerated_by(hunter.runner.state.tried),
-        limitations=[] if new_failure else _limitations(hunter, inquiry.jobs),
+    brief = (
+        f"No new failure in {count(hunter.valid_runs + hunter.invalid_runs, 'simulated run')} with faults."
     )
-    others = [case for case in hunter.attribution.cases if case is not new_failure]
-    report_cases(hunter.attribution, others, found)
+    found = hunter.begin_answer(_summary(hunter), brief, may_pass=new_failure is None)
+    if new_failure:
+        found.findings.append(_investigate_new_failure(inquiry, hunter, new_failure))
+    else:
+        found.limitations += _warnings(hunter, inquiry.jobs)
+    report_cases(
+        hunter.attribution, (case for case in hunter.attribution.cases if case is not new_failure), found
+    )
     if remembers:
         hunter.attribution.remember()
     else:
@@ -198,12 +192,12 @@ def answer(
     return found
 
 
-def _investigate_new_failure(
-    inquiry: Inquiry, hunter: ChangeHunter, case: FailureCase, changed: Sequence[Edit]
-) -> Finding:
+def _investigate_new_failure(inquiry: Inquiry, hunter: ChangeHunter, case: FailureCase) -> Finding:
     """Minimize a new failure, look for the edit that causes it, write the run's report, and return the finding."""
     run, failure = case.run.directory, case.failure
-    entries = (entry for entry in hunter.runner.entries.values() if hunter.directory_of(entry) == run)
+    entries = (
+        entry for entry in hunter.runner.entries.values() if hunter.runner.folder / entry.folder == run
+    )
     meaning = next((entry.meaning for entry in entries if entry.sign == failure.sign), "")
     say(f"Found a new failure: {meaning or describe_anomaly(failure.sign)}.")
     inquiry.note("minimizing the failure and looking for its cause")
@@ -212,13 +206,15 @@ def _investigate_new_failure(
         record_steps(run)
     finding = finding_of(hunter.attribution, case)
 
-    if hunter.has_base:
+    if inquiry.has_base:
         # Minimizing may have led to a run that fails on the base too. Such a run cannot show which edit is harmful.
         explained_run = run
         if minimized is not None and not signatures_of(in_version(_spec_of(minimized), inquiry.base)):
             explained_run = minimized
         deadline = time.monotonic() + EXPLAIN_S
-        cause = explanation.explain(_spec_of(explained_run), failure.sign, inquiry.base, changed, deadline)
+        cause = explanation.explain(
+            _spec_of(explained_run), failure.sign, inquiry.base, inquiry.changed, deadline
+        )
         cause_lines = cause.lines()
         finding.proof = cause_lines[0]
         finding.details += cause_lines
@@ -239,19 +235,14 @@ def _minimize(run: Path, jobs: int) -> Path | None:
     """Shrink a failed run, and return the directory of the smaller run, or None if there is none."""
     deadline = time.monotonic() + SHRINK_S
     try:
-        minimized, _ = shrink(run, jobs, _ignore_progress, until=deadline)
+        minimized, _ = shrink(run, jobs, lambda *_: None, until=deadline)
     except UsageError, HarnessError:
         return None  # The original run is still evidence.
     return minimized
 
 
-def _ignore_progress(*_arguments: object) -> None:
-    pass
-
-
 def _spec_of(run: Path) -> RunSpec:
-    spec, _made_by = load_spec(run)
-    return spec
+    return load_spec(run)[0]
 
 
 def _mark_harmful_step(run: Path, cause: explanation.Cause) -> bool:
@@ -275,7 +266,7 @@ def _summary(hunter: ChangeHunter) -> str:
     if hunter.scheduler.differing:
         differing = count(hunter.scheduler.differing, "run")
         sentences.append(f"In at least {differing}, a node behaved differently from the base.")
-    elif hunter.new_failure is None and hunter.has_base:
+    elif hunter.new_failure is None and hunter.attribution.backend.has_base:
         sentences.append("No node was seen to send or store anything that the base would not.")
     return " ".join(sentences)
 
@@ -293,28 +284,6 @@ def _run_counts(hunter: ChangeHunter) -> str:
     if unknown > 0:
         verdicts += f", {unknown:,} unknown"
     return f"Of {count(total, 'run')} with faults ({long:,} long, {short:,} short), {verdicts}."
-
-
-def _limitations(hunter: ChangeHunter, jobs: int) -> list[Limitation]:
-    """Return the limitations of a hunt that has found no new failure."""
-    state = hunter.runner.state
-    return [*islice(_undone(hunter), 1), *_warnings(hunter, jobs), *warnings_of(state.runs, state.tried)]
-
-
-def _undone(hunter: ChangeHunter) -> Iterator[Limitation]:
-    """Yield the reasons why a hunt without a new failure cannot pass, the most important first."""
-    if hunter.aborted:
-        yield Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
-    for entry in hunter.runner.entries.values():
-        could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
-        if could_not_run and not is_rerun(entry.number):
-            yield Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
-    yield from hunter.runner.failures.lapsed()
-    yield from hunter.minimum.lack_of_runs(hunter.passed_runs, hunter.hunted_s, at_least=RUNS_MIN)
-    # The invalid runs do not count against the change, because the base has their failures too.
-    unknown_runs = hunter.scheduler.runs - hunter.valid_runs - hunter.invalid_runs
-    if unknown_runs > hunter.passed_runs:
-        yield Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
 
 
 def _warnings(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:

@@ -14,8 +14,8 @@ import msgspec
 from checkers.formatting import quantiles_ms
 from checkers.runs.stats import refused
 from harness.comparing.metrics import COSTS
+from harness.gating.costs.rejected_requests import Response, responses
 from harness.gating.simulated.measuring.loaded_cluster import Done, LoadedCluster, StallError
-from harness.gating.simulated.measuring.responses import Response, responses
 from harness.planning.plan import Plan, looked_up
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.sim import probes

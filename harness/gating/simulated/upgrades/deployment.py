@@ -10,6 +10,7 @@ from __future__ import annotations
 import shutil
 from concurrent.futures import wait
 from dataclasses import replace
+from itertools import filterfalse
 from pathlib import Path
 
 import msgspec
@@ -18,11 +19,12 @@ from checkers.replicas.compatibility import MESSAGE, RECORD
 from harness.errors import one_line
 from harness.executing.executor import Executor
 from harness.executing.jobs import attempt, standalone_job
-from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.attribution import Attribution, FailureCase, Origin
-from harness.gating.failure_findings import finding_of
+from harness.gating.answers import Answer, Finding
+from harness.gating.attribution import Attribution, FailureCase
+from harness.gating.failure_findings import finding_of_upgrade, report_cases
 from harness.gating.rounds import CHANGE
 from harness.gating.simulated.class_source_lookup import place_of
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.upgrades import process_upgrades
 from harness.gating.simulated.upgrades.formats import FormatDifference, by_tag, differences
 from harness.gating.simulated.upgrades.process_upgrades import BEHAVIOR, Upgrade
@@ -32,6 +34,7 @@ from harness.gating.simulated.upgrades.simulated_upgrades import (
     simulate,
     upgrade_space,
 )
+from harness.gating.versions.acceptance import MIXED_VERSIONS_KEY
 from harness.hunting.search_space.space import SearchSpace
 from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.live.processes.versions import is_built_in
@@ -40,15 +43,8 @@ from nodes.description import System
 from splitbrain_io.english import count
 from splitbrain_io.platforms import is_linux
 
-MIXED_VERSIONS_KEY = "mixed-versions"
-"""A failure has this key if it needs both versions, although each can decode what the other writes."""
 REAL_UPGRADE_S = 60.0
 """With less time left than this, real nodes run only if nothing else can check the change."""
-TEXT_BY_ORIGIN: dict[Origin, str] = {
-    "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
-    "mixed": "An upgrade or a rollback fails, although each version passes alone",
-}
-"""The finding of a failed run has one of these texts if the change has caused it."""
 
 
 def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
@@ -71,12 +67,15 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
     findings = breaks.findings()
     if real is not None:
         findings += [_real_finding(real, case, host_changed=host_changed) for case in real.attribution.cases]
-    return Answer(
+    found = Answer(
         summary=_summary(new, simulation, real, can_be_real=can_be_real),
         brief=f"No incompatibility in the formats, or in {count(simulation.checked, 'simulated upgrade')}.",
         findings=findings,
         limitations=_limitations(simulation, real, has_break=breaks.has_failure, host_changed=host_changed),
     )
+    attribution = simulation.attribution
+    report_cases(attribution, filterfalse(attribution.is_new, attribution.cases), found)
+    return found
 
 
 def _has_result(real: Upgrade | None) -> bool:
@@ -141,7 +140,7 @@ class _Breaks:
         self._format_findings = {difference.key: _format_finding(difference) for difference in static}
         """This has the finding for each of the ``_differences``, by its key."""
         self._run_findings: list[Finding] = []
-        """These findings are failed runs that no difference in the formats explains."""
+        """The change has caused these failed runs, which no difference in the formats explains."""
         self._directories: dict[bytes, Path] = {}
         """This has the directory of each run that was repeated with files, by its encoded settings."""
 
@@ -197,6 +196,8 @@ class _Breaks:
         origin = attribution.origin(case)
         run = case.shown.get(CHANGE, case.run) if origin == "new" else case.run
         case.shown[case.failed_arm] = replace(run, directory=self._repeat_with_files(run.spec))
+        if not attribution.is_new(case):
+            return
         finding = _run_finding(attribution, case, MIXED_VERSIONS_KEY)
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
         cause = self._break_without_run() if origin == "mixed" else None
@@ -239,10 +240,7 @@ def _format_finding(difference: FormatDifference) -> Finding:
 
 
 def _run_finding(attribution: Attribution, case: FailureCase, key: str) -> Finding:
-    """Describe a failed run. Only an incompatibility gets the ``key``, by which the user can accept it."""
-    origin, why = attribution.origin(case), case.run.why
-    finding = finding_of(attribution, case, f"{TEXT_BY_ORIGIN[origin]}." if origin in TEXT_BY_ORIGIN else "")
-    finding.key = key if origin == "mixed" else ""
+    finding, why = finding_of_upgrade(attribution, case, "An upgrade or a rollback", key), case.run.why
     if why and why not in finding.symptom:
         finding.details.append(why)
     return finding

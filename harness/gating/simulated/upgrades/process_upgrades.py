@@ -28,11 +28,11 @@ from harness.errors import one_line
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.executor import Executor
 from harness.executing.jobs import Job, JobError, standalone_job
-from harness.gating.answers import Inquiry
 from harness.gating.attribution import Attribution
 from harness.gating.budget import Budget
 from harness.gating.known_failures import BaseHistory, KnownFailures
 from harness.gating.rounds import UPGRADING, Backend, ObservedRun, Round
+from harness.gating.simulated.inquiry import Inquiry
 from harness.gating.simulated.upgrades.simulated_upgrades import in_arm
 from harness.hunting.recipes.simulated.short_runs import NODES_MAX, NODES_MIN
 from harness.hunting.search_space.space import SearchSpace

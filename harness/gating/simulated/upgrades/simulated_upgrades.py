@@ -21,11 +21,11 @@ from harness.diagnosis.identity import Identity
 from harness.errors import HarnessError, one_line
 from harness.executing.jobs import Batch, JobError
 from harness.executing.time_and_memory_limits import SpentError
-from harness.gating.answers import Inquiry
 from harness.gating.attribution import Attribution
 from harness.gating.known_failures import KnownFailures
 from harness.gating.rounds import BASE, CHANGE, UPGRADING, ObservedRun
 from harness.gating.simulated.failures.repetitions import ERROR, SHORT_RUN_ROUNDS, SimulatedBackend, execute
+from harness.gating.simulated.inquiry import Inquiry
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.recipe import upgrading
 from harness.hunting.recipes.simulated.short_runs import short_run
@@ -130,6 +130,7 @@ class _Upgrades(SimulatedBackend):
 
     def __init__(self, inquiry: Inquiry, space: SearchSpace) -> None:
         super().__init__(inquiry.base)
+        self.shared = inquiry.shared
         self._space = space
 
     def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:

@@ -7,12 +7,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from harness.gating.costs.results import ranked
+from harness.gating.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs import long_scenarios, resource_decision
 from harness.gating.simulated.costs.leaks import Sizes
 from harness.gating.simulated.costs.long_scenarios import BOUNDED, GROWING, Usage, long_setups, measure_pair
-from harness.gating.simulated.costs.paired_runs import ranked, undecided
+from harness.gating.simulated.costs.paired_runs import undecided
 from harness.gating.simulated.costs.resource_decision import LongTrial
-from harness.gating.simulated.costs.slowdowns import slowdowns
 from harness.gating.simulated.measuring.memory import Holder
 from harness.gating.simulated.measuring.setups import CostSetup, setups
 from harness.planning.spec import RunSpec

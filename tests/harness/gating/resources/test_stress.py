@@ -4,12 +4,12 @@ from functools import partial
 
 import pytest
 
+from harness.gating import unexecuted_statements
+from harness.gating.costs.results import ranked
+from harness.gating.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs import resource_decision, stress_escalation
-from harness.gating.simulated.costs.paired_runs import ranked
-from harness.gating.simulated.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import StressSetups
-from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.simulated.measuring.setups import CostSetup
 from harness.gating.simulated.measuring.stress_faults import CALM, LOSSY, MUTED
 from harness.gating.versions.edits import edits

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from harness.comparing.metrics import METRICS
 from harness.gating.answers import Finding
-from harness.gating.simulated.costs.paired_runs import STALLS, WORSE, Ranking, Result
+from harness.gating.costs.results import STALLS, WORSE, Ranking, Result
 from harness.gating.versions import acceptance
 from splitbrain_io.english import listing
 

@@ -1,0 +1,1 @@
+"""Decides from measured costs, simulated or real, whether a change is slower."""
