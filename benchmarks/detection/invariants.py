@@ -79,7 +79,7 @@ def defects(space: SearchSpace, mutants: int, seed: int, scratch: Path) -> Itera
         if read(file).kind in ("bug", "growth"):
             apply_patch(file, scratch)
             yield f"patch {file.stem}", changed
-    for mutant, *_ in survey.shuffled(base, [], seed)[:mutants] if mutants else ():
+    for mutant in survey.shuffled(base, [], seed)[:mutants] if mutants else ():
         copy_protocols(scratch)
         (scratch / Path(mutant.trigger.file).relative_to(ROOT)).write_bytes(mutant.source())
         yield f"mutant {mutant.function}:{mutant.line}", changed

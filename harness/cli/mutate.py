@@ -72,10 +72,10 @@ def mutate(
     spec = with_fitting_workload(spec, (), sut)
     warn_of_unused([spec])
     seed = secrets.randbelow(1 << 32) if seed is None else seed
-    targets = survey.shuffled(spec, function or [], seed)
-    say(f"chose {min(sample, len(targets)):,} of {len(targets):,} mutants with --seed {seed}")
+    mutants = survey.shuffled(spec, function or [], seed)
+    say(f"chose {min(sample, len(mutants)):,} of {len(mutants):,} mutants with --seed {seed}")
     seeds = range(seed, seed + short_runs)
-    outcomes = survey.measure(spec, targets[:sample], seeds, cpu_seconds, jobs or os.cpu_count() or 1, say)
+    outcomes = survey.measure(spec, mutants[:sample], seeds, cpu_seconds, jobs or os.cpu_count() or 1, say)
     say("")
     for line in survey.survivors(outcomes):
         say(line)

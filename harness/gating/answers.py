@@ -87,6 +87,11 @@ class Finding(msgspec.Struct, kw_only=True):
         """Whether the finding is a warning that nobody has accepted."""
         return self.level == "warning" and not self.accepted
 
+    @property
+    def urgency(self) -> tuple[bool, ...]:
+        """A key that is highest for the findings that most need the author's attention."""
+        return self.stops, self.is_undecided, self.warns
+
 
 class Answer(msgspec.Struct, kw_only=True):
     """The answer to one question. The field names are keys of ``gate.json``."""

@@ -16,11 +16,12 @@ from typing import Any
 from harness.errors import UsageError
 from harness.executing.jobs import DiedError
 from harness.executing.worker_pool import RunProcess
-from harness.gating.real.executing.client_files import is_called_by_harness, observed
-from harness.gating.real.versions.file_comparison import DISTINCTIVE_BYTES, resembles, size
+from harness.gating.opened_files import is_called_by_harness, loaded_module_files, observed
 from harness.gating.simulated.failures.repetitions import ERROR, observe
-from harness.gating.versions.change import Change, is_splitbrain_file, loaded_module_files
+from harness.gating.versions.change import Change, is_splitbrain_file
 from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles
+from harness.gating.versions.edits import Edit
+from harness.gating.versions.file_comparison import DISTINCTIVE_BYTES, resembles, size
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.simulated.short_runs import short_run
 from harness.limitations import Kind, Limitation
@@ -59,6 +60,20 @@ def changed_and_read(change: Change, spec: RunSpec) -> set[Path]:
         return changed
     _reject_copies(change, {file for file in changed if file.resolve() not in read}, read)
     return {file for file in changed if {file.resolve(), change.old(file).resolve()} & read}
+
+
+def unread_files(change: Change, files: ChangedFiles, tested: Sequence[Edit]) -> list[str]:
+    """Return the names of the changed files that have edits, of which none is among the ``tested`` ones."""
+
+    def has_edits(file: Path) -> bool:
+        try:
+            return bool(change.edits([file]))
+        except UsageError:  # It is no valid Python.
+            return True
+
+    paths = {change.root / name: name for name in files.expected_to_be_read}
+    untested = paths.keys() - {Path(edit.file) for edit in tested}
+    return sorted(paths[file] for file in untested if not is_splitbrain_file(file) and has_edits(file))
 
 
 def lack_of_reading(unread: Sequence[str]) -> Iterator[Limitation]:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError
 from harness.gating.gate import AffectedProtocol, affected_protocols
+from harness.gating.read_files import unread_files
 from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.two_versions import TwoVersions, with_ready_base
 from harness.gating.versions.builds import Build, Order, id_of_image
@@ -90,8 +91,11 @@ def scope_of(
     scope = GateScope(change, commit, protocols=list(affected_protocols(change, simulated)))
     runtime_spec = _protocol_for_runtime_test(scope.protocols)
     files = ChangedFiles(change, outputs)
-    if not real:  # A real system reports the files that it has not read itself.
-        scope.unread = _unread(scope, simulated, files)
+    # A real system reports its own unread files, and a built-in protocol needs only what it imports.
+    if not real and not all(is_splitbrain_file(versions.source_of(spec)) for spec in simulated):
+        scope.unread = unread_files(
+            change, files, [edit for protocol in scope.protocols for edit in protocol.edits]
+        )
     two_versions = TwoVersions(change, commit, files, note)
     if files.changed:
         scope.subjects = [two_versions.subject(spec, build, choices) for spec in real]
@@ -101,16 +105,6 @@ def scope_of(
         scope.subjects.append(two_versions.runtime(runtime_spec, choices))
     scope.builds = two_versions.all_builds
     return scope
-
-
-def _unread(scope: GateScope, protocols: Sequence[RunSpec], files: ChangedFiles) -> list[str]:
-    sources = [versions.source_of(spec) for spec in protocols]
-    if all(map(is_splitbrain_file, sources)):  # Their imports are all that they need.
-        return []
-    needed = {file for source in sources for file in scope.change.files_of(source)}
-    needed.update(Path(edit.file) for protocol in scope.protocols for edit in protocol.edits)
-    paths = {name: files.root / name for name in files.expected_to_be_read}
-    return [name for name, path in paths.items() if path not in needed and not is_splitbrain_file(path)]
 
 
 def _built_in_working_tree(spec: RunSpec, command: str) -> RunSpec:

@@ -212,9 +212,28 @@ def is_ignored(repository: Path, file: Path) -> bool:
         return False
 
 
+def tracked_files(repository: Path) -> list[str]:
+    """Return the names of the files that git tracks, also in submodules."""
+    return _listed(repository, "--recurse-submodules")
+
+
+def untracked_files(repository: Path) -> list[str]:
+    """Return the names of the files that git would add."""
+    return _listed(repository, "--others", "--exclude-standard")
+
+
+def ignored_entries(repository: Path) -> list[str]:
+    """Return the names of the files and whole directories that git ignores. Those of directories end in a slash."""
+    return _listed(repository, "--others", "--ignored", "--exclude-standard", "--directory")
+
+
+def _listed(repository: Path, *flags: str) -> list[str]:
+    return git(repository, "ls-files", "-z", *flags).split("\0")[:-1]
+
+
 def absent_files(repository: Path) -> set[Path]:
     """Return the tracked files that a sparse checkout leaves out. They are missing, but were not deleted."""
-    entries = git(repository, "ls-files", "-z", "-t").split("\0")
+    entries = _listed(repository, "-t")
     skipped = (repository / entry[2:] for entry in entries if entry.startswith("S "))
     return {file for file in skipped if not os.path.lexists(file)}
 

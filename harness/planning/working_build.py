@@ -176,19 +176,15 @@ def _tracked_content() -> str | None:
 def _sources() -> str:
     """Return a checksum of the names, sizes and times of the repository's files, except those that git ignores."""
     root = versions.repository_of(Path.cwd())
-    tracked = versions.git(root, "ls-files", "-z", "--recurse-submodules")
-    added = versions.git(root, "ls-files", "-z", "--others", "--exclude-standard")
-    names = [name for name in f"{tracked}{added}".split("\0") if name and not name.endswith(".pyc")]
+    listed = (*versions.tracked_files(root), *versions.untracked_files(root))
+    names = [name for name in listed if not name.endswith(".pyc")]
     return hashlib.sha256("\0".join(_described(root / name) for name in names).encode()).hexdigest()
 
 
 def _products() -> Iterator[str]:
     """Describe the files that git ignores. Of an ignored directory only the name counts, and of a store nothing."""
     root = versions.repository_of(Path.cwd())
-    listed = versions.git(
-        root, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"
-    )
-    names = list(filter(None, listed.split("\0")))
+    names = versions.ignored_entries(root)
     stores = tuple(name for name in names if os.path.exists(root / name / MARKER))  # noqa: PTH110  never raises
     for name in names:
         if not name.endswith((".pyc", "__pycache__/")) and not name.startswith(stores):

@@ -25,8 +25,8 @@ class Shown(NamedTuple):
 
 def failure_cards(decision: Decision, pages: Path) -> list[Shown]:
     """Return a card for each finding that has a failed run. Those that stop the change come first."""
-    found = [(section, finding) for section in decision.sections for finding in summary.worst_first(section)]
-    found.sort(key=lambda pair: (pair[1].stops, pair[1].is_undecided, pair[1].warns), reverse=True)
+    found = [(section, finding) for section in decision.sections for finding in section.answer.findings]
+    found.sort(key=lambda pair: pair[1].urgency, reverse=True)
     cards: dict[tuple[str, str], Shown] = {}
     for section, finding in found:
         # Several questions may find one failure. A finding with a key needs a line of its own to be accepted.
@@ -79,14 +79,9 @@ def _tone(finding: Finding) -> str:
 
 
 def _ways_to_accept(section: Section, finding: Finding, run: Path, pages: Path) -> list[Command]:
-    actions = [
-        action
-        for action in summary.actions(section, finding)
-        if action.label not in (summary.REPLAY, summary.CONFIRM)
-    ]
     return [
         replace(accept_command(finding.failure, run, pages), label=action.label)
         if action.label in (summary.ACCEPT_IF_OLDER, summary.ACCEPT_UNTIL_FIXED)
         else Command(*action)
-        for action in actions
+        for action in summary.ways_to_accept(section, finding)
     ]

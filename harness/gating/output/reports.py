@@ -221,15 +221,13 @@ def github_annotations(decision: Decision) -> Iterator[str]:
 
 def _findings_to_annotate(decision: Decision) -> list[tuple[Section, Finding]]:
     """Return all findings except notes. Failures come first, because GitHub shows only the first few."""
-    failures = []
-    others = []
-    for section in decision.sections:
-        for finding in section.answer.findings:
-            if finding.stops:
-                failures.append((section, finding))
-            elif finding.level != "note":
-                others.append((section, finding))
-    return failures + others
+    found = [
+        (section, finding)
+        for section in decision.sections
+        for finding in section.answer.findings
+        if finding.level != "note"
+    ]
+    return sorted(found, key=lambda pair: not pair[1].stops)
 
 
 def _finding_annotations(section: Section, finding: Finding) -> list[str]:

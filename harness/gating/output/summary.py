@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.diagnosis.prose import sentence
 from harness.gating.answers import Finding
 from harness.gating.results import skipped
 from harness.gating.results.decision import CHECKED, EXERCISED, TESTED, Decision, Section
@@ -27,11 +28,9 @@ from splitbrain_io.english import listing
 SKIPPED_FILES_MAX = 10
 """If nothing was run, the summary names at most this many of the changed files."""
 
-# These labels introduce the commands for a failed run.
+# These labels introduce the command that accepts a failure.
 ACCEPT_IF_OLDER = "If it is older than the change, accept it"
 ACCEPT_UNTIL_FIXED = "Until it is fixed, accept it"
-REPLAY = "Replay it"
-CONFIRM = "Confirm a fix"
 
 
 class Point(NamedTuple):
@@ -122,7 +121,7 @@ def _warning_points(section: Section) -> Iterator[Point]:
     hidden_count = len(warnings) - len(shown)
     more = f"The report has {hidden_count} more." if hidden_count else ""
     for finding in shown:
-        offers = [f"{label}: `{command}`" for label, command in _acceptance_action(section, finding)]
+        offers = [f"{label}: `{command}`" for label, command in ways_to_accept(section, finding)]
         yield Point(section, _join_sentences(heading(finding), *offers, more), finding)
 
 
@@ -218,14 +217,6 @@ def skipped_after_failure(decision: Decision) -> str:
     return f"Skipped after the failure: {listing(list(left_out), len(left_out))}." if left_out else ""
 
 
-def sentence(phrase: str) -> str:
-    """Capitalize a phrase and end it with a full stop. A leading name, such as that of a file, keeps its case."""
-    first_word, _, _rest = phrase.partition(" ")
-    if first_word.isalpha():
-        phrase = phrase[0].upper() + phrase[1:]
-    return phrase.removesuffix(".") + "."
-
-
 def single_line(text: str) -> str:
     return " ".join(text.split())
 
@@ -254,23 +245,25 @@ def _location_prefix(finding: Finding) -> str:
 def actions(section: Section, finding: Finding) -> Iterator[Action]:
     """Yield what the author can do about a finding."""
     if finding.run:
-        yield Action(REPLAY, f"splitbrain replay {run_argument(Path(finding.run))}")
+        yield Action("Replay it", replay_command(finding))
         regression_test = Path(finding.run, shrunk.FOLDER, regression.FILE)
         if regression_test.is_file():
-            yield Action(CONFIRM, shlex.join(["pytest", str(regression_test)]))
-    yield from _acceptance_action(section, finding)
+            yield Action("Confirm a fix", shlex.join(["pytest", str(regression_test)]))
+    yield from ways_to_accept(section, finding)
 
 
-def _acceptance_action(section: Section, finding: Finding) -> Iterator[Action]:
+def replay_command(finding: Finding) -> str:
+    return f"splitbrain replay {run_argument(Path(finding.run))}"
+
+
+def ways_to_accept(section: Section, finding: Finding) -> Iterator[Action]:
     """Yield the action that accepts a finding, if there is one."""
-    line = acceptance.suggestion(section.protocol, finding)
-    add_line = f"add this line to {acceptance.FILE}"
-    if finding.stops and line:
+    if finding.stops and (line := acceptance.suggestion(section.protocol, finding)):
         if finding.percent is None:
             intent = "if it is intended"
         else:
             intent = f"to accept this rise of {finding.percent:.0f}% plus a margin"
-        yield Action(f"Fix it, or {intent}, {add_line}", line)
+        yield Action(f"Fix it, or {intent}, add this line to {acceptance.FILE}", line)
     elif finding.may_be_old:
         _run, *store = shlex.split(run_argument(Path(finding.run)))
         arguments = shlex.join([finding.failure, *store, "--because", acceptance.PLACEHOLDER])
@@ -279,9 +272,4 @@ def _acceptance_action(section: Section, finding: Finding) -> Iterator[Action]:
 
 
 def worst_first(section: Section) -> list[Finding]:
-    """Return a section's findings, beginning with those that most need the author's attention."""
-
-    def urgency(finding: Finding) -> tuple[bool, ...]:
-        return finding.stops, finding.is_undecided, finding.warns
-
-    return sorted(section.answer.findings, key=urgency, reverse=True)
+    return sorted(section.answer.findings, key=lambda finding: finding.urgency, reverse=True)

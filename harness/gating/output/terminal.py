@@ -14,7 +14,7 @@ from textwrap import shorten
 from typing import NamedTuple
 
 from harness.gating.output import summary
-from harness.gating.output.summary import Action, Point, single_line
+from harness.gating.output.summary import Point, single_line
 from harness.gating.results.decision import Decision, Section
 
 COLUMNS = 100
@@ -62,11 +62,8 @@ def lines(decision: Decision, report: Path) -> list[TerminalLine]:
 
 def _next_steps(points: Sequence[Point]) -> Iterator[TerminalLine]:
     """Yield the command that replays the first failed run, and how to accept the main point."""
-    replays = [
-        action.text for point in points for action in _actions(point) if action.label == summary.REPLAY
-    ]
-    if replays:
-        yield TerminalLine(f"next: {replays[0]}")
+    if failed := next((point.finding for point in points if point.finding and point.finding.run), None):
+        yield TerminalLine(f"next: {summary.replay_command(failed)}")
     yield from _acceptance_lines(points[0], prefix="next: ")
 
 
@@ -109,10 +106,7 @@ def _system_lines(decision: Decision, sections: Sequence[Section]) -> Iterator[T
         systems_by_text.setdefault(" ".join(results), []).append(system)
     for text, systems in systems_by_text.items():
         is_unnamed = systems == [""]  # The gate has only one system, or the results are about all of them.
-        if is_unnamed:
-            yield TerminalLine(text)
-        else:
-            yield TerminalLine(single_line(f"{text} ({', '.join(systems)})"))
+        yield TerminalLine(text if is_unnamed else single_line(f"{text} ({', '.join(systems)})"))
 
 
 def _evidence_lines(point: Point) -> Iterator[TerminalLine]:
@@ -155,28 +149,16 @@ def _acceptance_lines(point: Point, prefix: str) -> Iterator[TerminalLine]:
     finding = point.finding
     if finding is None:
         return
-    for action in _actions(point):
-        reproduces_finding = action.label in (summary.REPLAY, summary.CONFIRM)
-        if not reproduces_finding:  # Every other action says how to accept the finding.
-            yield TerminalLine(f"{prefix}{_uncapitalized(action.label)}: {single_line(action.text)}")
+    for label, text in summary.ways_to_accept(point.section, finding):
+        yield TerminalLine(f"{prefix}{label[0].lower()}{label[1:]}: {single_line(text)}")
     is_slowdown = finding.percent is not None
     if is_slowdown and finding.related_keys:
         yield TerminalLine(f"{INDENT}The report has a further line for each of the other costs.")
 
 
-def _actions(point: Point) -> list[Action]:
-    if point.finding is None:
-        return []
-    return list(summary.actions(point.section, point.finding))
-
-
 def _height(terminal_lines: Iterable[TerminalLine]) -> int:
     """Return how many rows of the terminal these lines fill when they wrap."""
     return sum(math.ceil(len(line.text) / COLUMNS) for line in terminal_lines)
-
-
-def _uncapitalized(text: str) -> str:
-    return text[0].lower() + text[1:]
 
 
 def _cut_to_width(line: str) -> str:

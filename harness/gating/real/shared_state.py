@@ -66,8 +66,7 @@ class Bench:
 
     def pair(self, spec: RunSpec) -> tuple[RealRun, RealRun]:
         """Execute a run on each version alone, at the same time, and compare their failures."""
-        specs = {"base": self.subject.on_base(spec), "change": self.subject.on_change(spec)}
-        base, change = self.runs.execute(specs)
+        base, change = self.runs.execute(self.subject.on_both(spec))
         self.compare(base, change)
         return base, change
 

@@ -77,12 +77,10 @@ def differences(
     that version lacks the file.
     """
     blamed_files = {place.file for place in harmful}
-    blamed = [(name, old, new) for name, old, new in versions if name in blamed_files]
-    others = [(name, old, new) for name, old, new in versions if name not in blamed_files]
     redactor = Redactor([])
     lines_left = LINES_MAX
     diffs = []
-    for name, old_path, new_path in blamed + others:
+    for name, old_path, new_path in sorted(versions, key=lambda version: version[0] not in blamed_files):
         diff = FileDiff(printable(name))
         diffs.append(diff)
         if lines_left <= 0 and name not in blamed_files:

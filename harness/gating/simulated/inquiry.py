@@ -11,7 +11,6 @@ from pathlib import Path
 import msgspec
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.executing.executor import Executor
 from harness.gating.budget import Budget
 from harness.gating.known_failures import BaseHistory
 from harness.gating.versions.edits import Edit
@@ -62,10 +61,6 @@ class Inquiry:
     def pool(self) -> CopyPool | None:
         """Return a new pool of Dask workers for simulated runs, if there are any."""
         return None if self.copies is None else CopyPool(self.copies, self.jobs)
-
-    def executor(self) -> Executor:
-        """Return a new executor whose runs never execute in this process."""
-        return Executor(self.jobs, remote=self.pool(), is_isolated=True)
 
     @cached_property
     def systems(self) -> tuple[SystemUnderTest, SystemUnderTest]:

@@ -12,6 +12,7 @@ from itertools import filterfalse
 from pathlib import Path
 
 from harness.errors import UsageError, one_line
+from harness.gating.opened_files import loaded_module_files
 from harness.gating.versions.edits import TOP_LEVEL, Edit, edits
 from harness.planning import requirements, versions
 from harness.storage.provenance import PACKAGES
@@ -55,9 +56,8 @@ class Change:
     @cached_property
     def sources(self) -> frozenset[Path]:
         """The files of the working tree and its submodules, except those that git ignores."""
-        tracked_names = versions.git(self.root, "ls-files", "-z", "--recurse-submodules").split("\0")
-        files = {self.root / name for name in tracked_names}
-        files.update(_files_below(self.root))  # This adds the untracked files.
+        untracked = (name for name in versions.untracked_files(self.root) if not name.endswith(".pyc"))
+        files = (self.root / name for name in (*versions.tracked_files(self.root), *untracked))
         return frozenset(file for file in files if file.is_file() and self._is_in_project(file))
 
     @cached_property
@@ -128,13 +128,22 @@ class Change:
             files = self._with_imports([source], (import_root,))
         else:
             search_path = [source.parent, import_root, self.root, self.root / "src", Path.cwd()]
-            search_path += filter(self._is_in_project, (Path(entry).resolve() for entry in sys.path))
+            search_path += self.import_directories()
             loaded = filterfalse(is_splitbrain_file, filter(self._is_in_project, loaded_module_files()))
             imported = self._with_imports([source, *loaded], tuple(dict.fromkeys(search_path)))
             files = set(filterfalse(is_splitbrain_file, imported))
         if self._is_in_project(source):
             files |= self._changed_requirement_files
         return files
+
+    def import_directories(self, modules: Iterable[Path] = ()) -> list[Path]:
+        """Return the project's directories in ``sys.path``, and those from which these ``modules`` are imported.
+
+        After an editable installation, the latter need not be in ``sys.path``.
+        """
+        directories = [Path(entry).resolve() for entry in sys.path if entry]
+        directories += sorted({package_of(file)[0] for file in modules if file.suffix == ".py"})
+        return list(filter(self._is_in_project, dict.fromkeys(directories)))
 
     def _with_imports(self, files: Iterable[Path], search_path: tuple[Path, ...]) -> set[Path]:
         """Return those of the modules that are in the project, and all that they import from it, directly or not."""
@@ -167,29 +176,9 @@ def _content(file: Path) -> bytes:
     return file.read_bytes() if file.is_file() else b""
 
 
-def loaded_module_files() -> list[Path]:
-    """Return the files of all modules that this process has imported."""
-    files = [getattr(module, "__file__", None) for module in list(sys.modules.values())]
-    return [Path(file).resolve() for file in files if isinstance(file, str)]
-
-
-def _files_below(root: Path) -> list[Path]:
-    """Return a repository's tracked and untracked files, except documentation, bytecode and what git ignores."""
-    listing = versions.git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-    files = [root / name for name in listing.split("\0") if name]
-    return [file for file in files if file.is_file() and file.suffix not in (*DOCUMENTATION_SUFFIXES, ".pyc")]
-
-
-def _imports(file: Path) -> list[ast.AST]:
-    """Return the import statements of a module. There are none if it is missing or does not parse."""
-    if not file.is_file():
-        return []
-    return _parse_imports(file, file.stat().st_mtime_ns)
-
-
 @cache
-def _parse_imports(file: Path, _modified_ns: int) -> list[ast.AST]:
-    """Parse a module. The time of its last modification is an argument only so that an edit misses the cache."""
+def _imports(file: Path, _modified_ns: int) -> list[ast.AST]:
+    """Return a module's import statements, if it parses. Its time is an argument so that an edit misses the cache."""
     try:
         nodes = ast.walk(ast.parse(file.read_bytes()))
     except SyntaxError, ValueError:
@@ -199,24 +188,17 @@ def _parse_imports(file: Path, _modified_ns: int) -> list[ast.AST]:
 
 def _imported_files(file: Path, search_path: tuple[Path, ...]) -> Iterator[Path]:
     """Yield the files that a module imports."""
-    for node in _imports(file):
+    for node in _imports(file, file.stat().st_mtime_ns) if file.is_file() else ():
         match node:
             case ast.Import(names=aliases):
                 for alias in aliases:
                     yield from _module_files(alias.name, search_path)
             case ast.ImportFrom(module=module, names=aliases, level=dots):
-                directories = search_path if dots == 0 else _relative_import_root(file, dots)
+                directories = search_path if dots == 0 else file.parents[dots - 1 : dots]
                 for alias in aliases:
                     # The imported name may itself be a module.
                     name = f"{module}.{alias.name}" if module else alias.name
                     yield from _module_files(name, directories)
-
-
-def _relative_import_root(file: Path, dots: int) -> tuple[Path, ...]:
-    """Return the one directory in which an import with so many leading dots starts, or none if they are too many."""
-    if dots > len(file.parents):
-        return ()
-    return (file.parents[dots - 1],)
 
 
 def _module_files(dotted_name: str, directories: Iterable[Path]) -> Iterator[Path]:

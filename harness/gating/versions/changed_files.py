@@ -92,8 +92,7 @@ class ChangedFiles:
 
         Jobs write credentials into new files, and into tracked ones such as ``.npmrc``.
         """
-        tracked = versions.git(self.root, "ls-files", "-z", "--recurse-submodules").split("\0")
-        public = {*tracked, *self.old}
+        public = {*versions.tracked_files(self.root), *self.old}
         if os.environ.get("CI"):
             flags = ("-z", "--name-only", "--no-renames", "--ignore-submodules")
             public.difference_update(versions.git(self.root, "diff", *flags, "HEAD", "--").split("\0"))
@@ -110,9 +109,7 @@ class ChangedFiles:
 
     def ignored_entries(self) -> list[str]:
         """Return the files and whole directories that git ignores, except for caches and the gate's outputs."""
-        flags = ("-z", "--others", "--ignored", "--exclude-standard", "--directory")
-        listed = filter(None, versions.git(self.root, "ls-files", *flags).split("\0"))
-        paths = {name: self.root / name for name in listed}
+        paths = {name: self.root / name for name in versions.ignored_entries(self.root)}
         return [
             name
             for name, path in paths.items()
@@ -150,11 +147,10 @@ def _has_packages(directory: Path) -> bool:
 def _working_files(root: Path, is_output: Callable[[Path], bool]) -> dict[str, Path]:
     """Return the files that git tracks, and those that it would add unless tests have generated them."""
     is_generated = cache(lambda directory: compose_upgrades.is_generated_directory(root / directory))
-    tracked = versions.git(root, "ls-files", "-z", "--recurse-submodules").split("\0")
     untracked = (
         Path(inner, name)
         for inner in ("", *versions.checked_out_submodules(root))
-        for name in versions.git(root / inner, "ls-files", "-z", "--others", "--exclude-standard").split("\0")
+        for name in versions.untracked_files(root / inner)
     )
     added = [
         name.as_posix()
@@ -162,5 +158,7 @@ def _working_files(root: Path, is_output: Callable[[Path], bool]) -> dict[str, P
         if not is_output(root / name)
         if not any(map(is_generated, reversed(name.parents[:-1])))
     ]
-    paths = {name: root / name for name in (*tracked, *added) if not name.endswith(".pyc")}
+    paths = {
+        name: root / name for name in (*versions.tracked_files(root), *added) if not name.endswith(".pyc")
+    }
     return {name: path for name, path in paths.items() if path.is_symlink() or path.is_file()}

@@ -25,7 +25,6 @@ from harness.live.third_party.versions import Version
 from harness.planning import cache, versions
 from harness.planning.cache_access import ONLY_ROOT, barriers_to, directory_for
 from splitbrain_io.console import detail
-from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
 
 Tree = dict[str, tuple[bytes, int | None]]
@@ -77,8 +76,6 @@ class Remote:
         repositories = [versions.root_of(protocol)] if protocol else []
         if protocol and (inner := versions.commit_for(protocol, root, self.commit)) != self.commit:
             trees[inner] = versions.tree_of(repositories[0], inner)
-        imports = [Path(entry).resolve() for entry in sys.path if entry]
-        imports += sorted({package_of(file)[0] for file in modules if file.suffix == ".py"})
         shipment = _Shipment(
             str(root),
             None if root == ROOT else _read(files),
@@ -86,7 +83,7 @@ class Remote:
             {commit: (str(tree), _read(files_below(tree))) for commit, tree in trees.items()},
             [(order, build, Version(str(build.directory)).further_imports()) for order, build in builds],
             str(Path.cwd()),
-            [str(one) for one in imports if one.is_relative_to(root) and not versions.is_installed(one)],
+            list(map(str, self.change.import_directories(modules))),
             _installation(),
             not any(map(barriers_to, {root, *(file.parent for file in files.values())})),
         )

@@ -40,7 +40,6 @@ class Edit(msgspec.Struct, frozen=True):
     """the first and last line of each statement that is new or different, in the new version"""
     gaps: tuple[tuple[int, int], ...]
     """the same for each statement that now stands next to deleted ones"""
-    is_new: bool = False
     is_deleted: bool = False
     is_requirement: bool = False
     """whether the file asks for other libraries. Both versions use those that are installed"""
@@ -80,7 +79,7 @@ def edits(file: str, before: bytes, after: bytes) -> list[Edit]:
             removed += ((one.first, lines[min(n, len(lines) - 1)]) for n, one in enumerate(gone))
         if changed or len(was) != len(now):
             spans = _lines(changed), _lines(gaps)
-            found.append(Edit(file, name, *spans, name not in old, name not in new, removed=tuple(removed)))
+            found.append(Edit(file, name, *spans, name not in new, removed=tuple(removed)))
     return found
 
 

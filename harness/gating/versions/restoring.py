@@ -170,8 +170,7 @@ class _Restorer:
 
     def _link_ignored(self) -> None:
         """Lend the tree what git ignores in the clone, such as installed packages and ``.env``."""
-        flags = ("-z", "--others", "--ignored", "--exclude-standard", "--directory")
-        for name in filter(None, versions.git(self.clone, "ls-files", *flags).split("\0")):
+        for name in versions.ignored_entries(self.clone):
             if not GENERATED.fullmatch(Path(name).name):
                 with suppress(ValueError):  # the change has put a link in place of its directory
                     _link(_inside(self._tree, name), self.clone / name)

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import os
 import stat
-import sys
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.gating.opened_files import loaded_module_files
 from harness.gating.versions.builds import Build, Order
 from harness.gating.versions.change import Change
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.third_party.versions import Version
-from harness.planning import versions
 from harness.storage.gate_sources import File, Recipe, Sources, write_sources
-from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
 
 
@@ -38,6 +36,11 @@ def saving_versions(
     private = files.private()
     differing = [*files.changed, *files.skipped]
     saved = [name for name in differing if name in files.new and name not in private]
+    packages = (
+        file
+        for file in loaded_module_files()
+        if file.name == "__init__.py" and file.is_relative_to(change.root)
+    )
     sources = Sources(
         gate=str(gate_directory.resolve()),
         root=str(change.root),
@@ -47,7 +50,7 @@ def saving_versions(
         changed={name: _read_file(files.new[name]) for name in saved},
         deleted=[name for name in differing if name not in files.new],
         untracked=private,
-        imports=_import_directories(change.root),
+        imports=list(map(str, change.import_directories(packages))),
         builds=[_build_recipe(order, build, files) for order, build in builds],
     )
     write_sources(gate_directory, sources)
@@ -64,31 +67,6 @@ def _read_file(path: Path) -> File:
         return File(os.fsencode(path.readlink()), "link")
     is_executable = path.stat().st_mode & stat.S_IXUSR
     return File(path.read_bytes(), "program" if is_executable else "file")
-
-
-def _import_directories(root: Path) -> list[str]:
-    """Return the project's directories from which this process imports modules."""
-    directories = [Path(entry).resolve() for entry in sys.path if entry]
-    # After an editable installation, a package may be imported from a directory that is not in sys.path.
-    for init_file in _loaded_init_files():
-        if init_file.is_relative_to(root):
-            import_root, _package = package_of(init_file.resolve())
-            directories.append(import_root)
-    in_project = [
-        str(directory)
-        for directory in directories
-        if directory.is_relative_to(root) and not versions.is_installed(directory)
-    ]
-    return list(dict.fromkeys(in_project))
-
-
-def _loaded_init_files() -> Iterator[Path]:
-    """Yield the ``__init__.py`` of each package that this process has imported."""
-    for module in list(sys.modules.values()):
-        attributes = getattr(module, "__dict__", {})
-        file = attributes.get("__file__")
-        if isinstance(file, str) and file.endswith("__init__.py"):
-            yield Path(file)
 
 
 def _build_recipe(order: Order, build: Build, files: ChangedFiles) -> Recipe:

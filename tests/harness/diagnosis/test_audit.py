@@ -119,9 +119,9 @@ def test_the_reports_of_generated_mutants_are_true(tmp_path, system, functions):
 def failing_mutants(directory, system, functions):
     """Yield a failing run for each mutant of these functions that a few short runs expose."""
     space = prepare(RunSpec(system=system)).space
-    for number, target in enumerate(shuffled(space.base, functions, 1)):
+    for number, mutant in enumerate(shuffled(space.base, functions, 1)):
         tree = directory / f"mutant{number}"
         files = {file: file.read_bytes() for file in entry_files(space.base)}
-        mirror(ROOT, tree, files | {Path(target.mutant.trigger.file): target.mutant.source()})
+        mirror(ROOT, tree, files | {Path(mutant.trigger.file): mutant.source()})
         made = batch(replace(space, base=in_version(space.base, str(tree))), range(1, 7), first=True)
         yield from (run.spec for run, _ in made.failed[:1])

@@ -15,9 +15,9 @@ from tests.text import mentions
 def test_only_a_survivor_in_a_protocol_without_invariants_gets_advice():
     spec = RunSpec(system=str(ROOT / "examples/primary/primary.py"))
     system = under_test(spec)
-    wait = next(target for target in of_protocol(spec) if target.mutant.kind == "wait")
+    wait = next(mutant for mutant in of_protocol(spec) if mutant.kind == "wait")
     survived = {wait: MutantResult(MutantState.DIFFERED, "")}
-    assert mentions(advice(system, survived), "`durable`", wait.mutant.function)
+    assert mentions(advice(system, survived), "`durable`", wait.function)
     assert "`bounded`" not in advice(system, survived)
     assert not advice(system, {wait: MutantResult(MutantState.NOTICED, "")})
     assert not advice(replace(system, invariants=(bounded("x", len, 1),)), survived)

@@ -85,7 +85,6 @@ def test_an_elif_that_becomes_an_if_has_changed():
 def test_constants_and_renamed_functions_are_changes():
     changed = found(BEFORE.replace("3", "4").replace("step", "advance"))
     assert changed[TOP_LEVEL].changed == ((1, 1),)
-    assert changed["Core.advance"].is_new
     assert changed["Core.step"].is_deleted
 
 

@@ -277,7 +277,7 @@ def test_comparing_a_stacks_sources_is_no_use_by_the_client(tmp_path):
     script = """
 import sys
 from pathlib import Path
-from harness.gating.real.executing.client_files import observed
+from harness.gating.opened_files import observed
 from harness.planning.compose_upgrades import Trees, _source_files
 top = Path(sys.argv[1])
 print(*observed((), lambda: [*_source_files(Trees(top, top), top / "src"), (top / "data").read_text()])[1])

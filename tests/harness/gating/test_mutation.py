@@ -8,11 +8,11 @@ import msgspec
 import pytest
 
 from harness.campaigns.results.hunt_coverage import ShortRuns
-from harness.gating.answers import SourceRange
+from harness.gating.simulated.failures import repetitions
 from harness.gating.simulated.mutation import scheduling, search, worker
 from harness.gating.simulated.mutation.operators import mutants_of
 from harness.gating.simulated.mutation.outcomes import MutantState
-from harness.gating.simulated.mutation.selection import Target, of_protocol
+from harness.gating.simulated.mutation.selection import of_protocol
 from harness.gating.simulated.mutation.survey import shuffled
 from harness.hunting.search_space.space import search_space
 from harness.planning.spec import RunSpec
@@ -82,11 +82,11 @@ def test_a_mutant_differs_only_where_its_trigger_is_met(tmp_path, header):
 @pytest.mark.parametrize("system", ["raft", "gossip", "bft"])
 def test_our_protocols_are_mutated_without_their_checks_and_planted_bugs(system):
     targets = of_protocol(RunSpec(system=system))
-    files = {target.place.file.rpartition("/nodes/")[2] for target in targets}
+    files = {target.trigger.file.rpartition("/nodes/")[2] for target in targets}
     assert f"{system}/core.py" in files
     assert [file for file in files if "invariants" in file or "bugs" in file] == []
     for target in targets[::20]:
-        compile(target.mutant.source(), target.place.file, "exec")
+        compile(target.source(), target.trigger.file, "exec")
 
 
 def hunted(tmp_path, replacements):
@@ -94,9 +94,7 @@ def hunted(tmp_path, replacements):
     file = tmp_path / "protocol.py"
     file.write_text(CORRECT)
     mutant = next(one for one in mutants_of(file) if one.original == COUNT.strip())
-    targets = [
-        Target(mutant._replace(replacement=text), SourceRange(str(file), 1, 1)) for text in replacements
-    ]
+    targets = [mutant._replace(replacement=text) for text in replacements]
     space, seen = search_space(RunSpec(system=str(file))), {mutant.trigger: Sightings(True, True)}
     return list(scheduling.MutantHunts(space, ShortRuns(), set(), seen, 1, 0.5).run(targets, 1).values())
 
@@ -122,14 +120,14 @@ def test_an_error_in_a_replay_counts_only_if_the_mutant_causes_it(tmp_path, monk
     for name in ("work", "mutant", "original"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "protocol.py").write_text(CORRECT)
-    make_plan = search.make_plan
+    make_plan = repetitions.make_plan
 
     def planned(spec):
         if spec.version.rpartition("/")[2] in broken:
             raise AttributeError
         return make_plan(spec)
 
-    monkeypatch.setattr(search, "make_plan", planned)
+    monkeypatch.setattr(repetitions, "make_plan", planned)
     spec = RunSpec(system=str(tmp_path / "work/protocol.py"), time_limit=1)
     versions = str(tmp_path / "mutant"), str(tmp_path / "original")
     hunt = search.Search(search_space(spec), *versions, [spec], 1, set()).advanced(1)

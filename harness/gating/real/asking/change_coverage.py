@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from harness.campaigns.results.hunt_coverage import Tried
+from harness.diagnosis.prose import sentence
 from harness.gating import unexecuted_statements
 from harness.gating.answers import Answer, Finding, SourceRange
-from harness.gating.output.summary import sentence
 from harness.gating.real.changed_lines.breakpoints import MeasuringObstacle, Observed
 from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.versions.system_and_budget import Subject

@@ -14,7 +14,7 @@ from harness.errors import one_line
 from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import FailureCase
 from harness.gating.failure_findings import finding_of_upgrade, report_cases
-from harness.gating.real.executing.runs import RealRun, plain_run
+from harness.gating.real.executing.runs import RealRun, plain_run, ready_fault
 from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
@@ -29,7 +29,6 @@ from harness.planning.guest import with_timing
 from harness.planning.spec import RunSpec
 from harness.storage import logs
 from harness.storage.store import slug
-from nemeses.fault import Fault
 from nemeses.types.upgrade import CANARY, NAME, ROLLBACK, ROLLING
 from splitbrain_io.english import count, listing
 
@@ -202,19 +201,11 @@ def catch_up_runs(plain: RunSpec) -> Iterator[tuple[str, RunSpec]]:
     handover = bare_quorums.long_handover(plain, nodes)
     upgraded_nodes_by_run = {NEW_LAGS: nodes[:1], OLD_LAGS: nodes[1:]}
     for name, upgraded_nodes in upgraded_nodes_by_run.items():
-        steps = [_upgrade_step(node, number * CALM_MS) for number, node in enumerate(upgraded_nodes, 1)]
+        steps = [
+            ready_fault(NAME, CANARY, number * CALM_MS, CRASH_MS, (node,))
+            for number, node in enumerate(upgraded_nodes, 1)
+        ]
         yield name, bare_quorums.with_handovers(replace(plain, faults=steps), [handover])
-
-
-def _upgrade_step(node: str, start_ms: int) -> Fault:
-    return Fault(
-        start_ms=start_ms,
-        stop_ms=start_ms + CRASH_MS,
-        family=NAME,
-        shape=CANARY,
-        target=(node,),
-        when_ready=True,
-    )
 
 
 def _acceptance_key(name: str) -> str:

@@ -20,7 +20,7 @@ from harness.gating.real.asking.sync_counts import (
     missing_syncs,
     operations_of,
 )
-from harness.gating.real.executing.runs import RealRun, plain_run
+from harness.gating.real.executing.runs import RealRun, plain_run, ready_fault
 from harness.gating.real.shared_state import Bench
 from harness.gating.versions.acceptance import OF_A_SYNC
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS, recovery_ms
@@ -71,7 +71,10 @@ class SyncComparison:
         pairs: list[Pair] = []
         suspects: dict[SyncStep, list[Pair]] = {}
         for number in range(PAIRS_MAX):
-            base, change = self._run_pair(self.seed + number)
+            specs = self.bench.subject.on_both(compared_run(space, self.seed + number), "syncs-")
+            base, change = self.bench.runs.execute(specs)
+            if base.entry:  # Otherwise the system may not start under interception, whatever the change does.
+                self.bench.compare(base, change)
             if not (base.entry and change.entry) or self.bench.has_failed:
                 if time.monotonic() >= self.bench.runs.until and not self.bench.has_failed:
                     lack = "time ran out before the syncs of both versions were compared"
@@ -85,17 +88,6 @@ class SyncComparison:
         if not suspects:
             return [_note_without_proof(pairs)]
         return [self._tested(step, suspects[step]) for step in _worst_step_of_each_target(suspects)]
-
-    def _run_pair(self, seed: int) -> list[RealRun]:
-        bench = self.bench
-        spec = compared_run(bench.prepared.space, seed)
-        specs = {"syncs-base": bench.subject.on_base(spec), "syncs-change": bench.subject.on_change(spec)}
-        base, change = bench.runs.execute(specs)
-        if (
-            base.entry
-        ):  # Otherwise the system may not start under interception, which is no failure of the change.
-            bench.compare(base, change)
-        return [base, change]
 
     def _tested(self, step: SyncStep, pairs: Sequence[Pair]) -> Finding:
         """Cut the power just after a step that lacks its sync, and return the finding with that outcome.
@@ -151,7 +143,10 @@ def compared_run(space: SearchSpace, seed: int) -> RunSpec:
         phase_ms = min(phase_ms, time_limit_ms // phases)
     has_time_to_restart = phase_ms >= CALM_MS
     fault_types = [name for name in RESTARTS if space.has(f"{name}:all") and has_time_to_restart]
-    faults = [_outage(fault_type, number * phase_ms) for number, fault_type in enumerate(fault_types, 1)]
+    faults = [
+        ready_fault(fault_type, "all", number * phase_ms, CRASH_MS)
+        for number, fault_type in enumerate(fault_types, 1)
+    ]
     spec = _run_with_faults(space, seed, faults, length_ms=max(1, phases * phase_ms))
     return replace(spec, options={**spec.options, TRACE_WRITES.name: True})
 
@@ -166,7 +161,7 @@ def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -
     for number in range(AIMS):
         start_ms = CALM_MS + number * (phase_ms + CALM_MS)
         if during == RECOVERY:
-            faults.append(_outage(POWER_LOSS, start_ms))
+            faults.append(ready_fault(POWER_LOSS, "all", start_ms, CRASH_MS))
         parameters: dict[str, int | str] = {
             "point": aims[number % len(aims)],
             "during": during,
@@ -193,13 +188,6 @@ def _phase_ms(space: SearchSpace) -> int:
     if space.base.nodes > 1:
         return PHASE_MS + recovery_ms(space.base)
     return PHASE_MS
-
-
-def _outage(family: str, start_ms: int) -> Fault:
-    stop_ms = start_ms + CRASH_MS
-    return Fault(
-        start_ms=start_ms, stop_ms=stop_ms, family=family, shape="all", target="all", when_ready=True
-    )
 
 
 def _run_with_faults(space: SearchSpace, seed: int, faults: list[Fault], length_ms: int) -> RunSpec:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.gating.real.executing.runs import plain_run
+from harness.gating.real.executing.runs import plain_run, ready_fault
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.run_options import HALF_OPEN, VALUE_BYTES, VALUE_BYTES_MAX
 from harness.planning.spec import RunSpec
@@ -67,8 +67,7 @@ def _with_vanishing_peers(plain: RunSpec, space: SearchSpace) -> RunSpec:
     kills: list[Fault] = []
     for node in plain.node_names():
         start_ms = _next_start_ms(kills) if kills else FIRST_MS
-        kill = _fault_on_all_nodes("kill", "explicit", start_ms, GAP_MS)
-        kills.append(replace(kill, target=(node,)))
+        kills.append(ready_fault("kill", "explicit", start_ms, GAP_MS, (node,)))
     recovery_s = _usual_recovery_s(plain, space) + HALF_OPEN_RECOVERY_S
     options = {**plain.options, HALF_OPEN.name: True}
     return replace(plain, nemesis=[], faults=kills, recovery_s=recovery_s, options=options)
@@ -95,19 +94,19 @@ def _disk_schedules(nodes: Sequence[str]) -> Iterator[tuple[str, list[Fault]]]:
     yield "unfinished-syncs", [*first_time, *second_time]
 
     for name, variant in DISK_ERRORS.items():
-        first_error = _fault_on_all_nodes("disk", variant, FIRST_MS, DISK_FAULT_MS)
+        first_error = ready_fault("disk", variant, FIRST_MS, DISK_FAULT_MS)
         first_time = _with_idle_power_loss([first_error], nodes)
-        second_error = _fault_on_all_nodes("disk", variant, _next_start_ms(first_time), DISK_FAULT_MS)
+        second_error = ready_fault("disk", variant, _next_start_ms(first_time), DISK_FAULT_MS)
         second_time = [second_error, _power_loss_after([second_error])]
         yield name, [*first_time, *second_time]
 
 
 def _crash_in_sync(family: str, start_ms: int) -> list[Fault]:
     """Crash the nodes while their syncs are slow. The disks heal first, as a restart erases that fault's evidence."""
-    slow_disks = _fault_on_all_nodes("disk", "slow", start_ms, DISK_FAULT_MS)
+    slow_disks = ready_fault("disk", "slow", start_ms, DISK_FAULT_MS)
     slow_syncs = replace(slow_disks, parameters={"delay_us": SYNC_DELAY_US})
     half_ms = DISK_FAULT_MS // 2
-    crash = _fault_on_all_nodes(family, "all", start_ms + half_ms, half_ms + GAP_MS)
+    crash = ready_fault(family, "all", start_ms + half_ms, half_ms + GAP_MS)
     return [slow_syncs, crash]
 
 
@@ -123,15 +122,7 @@ def _with_idle_power_loss(faults: Sequence[Fault], nodes: Sequence[str]) -> list
 
 
 def _power_loss_after(faults: Sequence[Fault]) -> Fault:
-    return _fault_on_all_nodes("power-loss", "all", _next_start_ms(faults), GAP_MS)
-
-
-def _fault_on_all_nodes(family: str, shape: str, start_ms: int, length_ms: int) -> Fault:
-    """Return a fault that waits for the nodes to start and, unless another fault is active, for a write."""
-    stop_ms = start_ms + length_ms
-    return Fault(
-        start_ms=start_ms, stop_ms=stop_ms, family=family, shape=shape, target="all", when_ready=True
-    )
+    return ready_fault("power-loss", "all", _next_start_ms(faults), GAP_MS)
 
 
 def _next_start_ms(faults: Sequence[Fault]) -> int:

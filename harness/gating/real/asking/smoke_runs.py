@@ -71,12 +71,11 @@ class FirstRuns:
 
     def _run_brief_pair(self) -> list[RealRun]:
         """Run the base and the change for a second, and trace which files their nodes use if that is possible."""
-        subject = self.bench.subject
         space = self.bench.prepared.space
         spec = replace(self._spec_without_faults(), time_limit=1.0)
         if TRACE_FILES.scope.includes(space.base, space.system):
             spec.options = {**spec.options, TRACE_FILES.name: True}
-        return self.bench.runs.execute({"base": subject.on_base(spec), "change": subject.on_change(spec)})
+        return self.bench.runs.execute(self.bench.subject.on_both(spec))
 
     def _spec_without_faults(self) -> RunSpec:
         return costs.cost_run(self.bench.prepared.space, self.seed, counts_syncs=self.bench.counts_syncs)

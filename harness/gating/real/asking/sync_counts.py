@@ -89,7 +89,7 @@ class _NodeLife:
                 self._sync(file)
             return
         path = operation.new_path if operation.verb == "link" else operation.path
-        point = f"{operation.verb} {_pattern(path)}"
+        point = f"{operation.verb} {file_pattern(path)}"
         recent_steps = self._recent_steps[operation.thread]
         for earlier_step in recent_steps:
             self._counts.followers[earlier_step][point] += 1
@@ -111,7 +111,7 @@ class _NodeLife:
                     self._counts.directories.add(self._file(path).name)
                 return []
             case "create":
-                self._files[path] = _File(_pattern(path), None)
+                self._files[path] = _File(file_pattern(path), None)
                 return [self._files[path], self._parent(path)]
             case "delete":
                 self._discard(path)
@@ -129,7 +129,7 @@ class _NodeLife:
     def _file(self, path: str) -> _File:
         """Return the file at a path. If it is from before the node's start, it may need a sync since then."""
         if path not in self._files:
-            start = SyncStep(START, _pattern(path))
+            start = SyncStep(START, file_pattern(path))
             self._files[path] = _File(start.target, start, was_synced=True)
             self._counts.reached[start] += 1
             if self._has_synced_all:
@@ -161,10 +161,6 @@ class _NodeLife:
                 moved_files[new_path + old_path.removeprefix(path)] = self._files.pop(old_path)
         self._discard(new_path)
         self._files |= moved_files
-
-
-def _pattern(path: str) -> str:
-    return file_pattern(path)
 
 
 def counted(operations: Iterable[Operation]) -> SyncCounts:

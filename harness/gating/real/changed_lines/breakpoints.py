@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from harness.gating.real.changed_lines import line_tables
 from harness.gating.real.changed_lines.source_lines import go_functions, language_of, opening_braces
 from harness.gating.versions.builds import Build
+from harness.gating.versions.file_comparison import content
 from harness.live.processes import tracer
 from harness.live.processes.breakpoints import write_plan
 from harness.planning.run_options import BREAKPOINTS
@@ -136,7 +137,7 @@ class LineBreakpoints:
 
     def _without_code(self, tree: Path, name: str, tables: Sequence[line_tables.Table]) -> set[Statement]:
         """Return the changed lines in those functions of a Go file of which no program has any instruction."""
-        functions = ({(name, line) for line in lines} for lines in go_functions(_content(tree / name)))
+        functions = ({(name, line) for line in lines} for lines in go_functions(content(tree / name)))
         absent = [lines for lines in functions if all(lines.isdisjoint(table.lines) for table in tables)]
         return set(self.lines).intersection(chain.from_iterable(absent))
 
@@ -155,7 +156,7 @@ class LineBreakpoints:
         numbers = {line: number for number, line in enumerate(self.lines)}
         files = {name for name, _ in self.lines}
         for name in files:
-            braces = opening_braces(_content(build.directory / name)).items()
+            braces = opening_braces(content(build.directory / name)).items()
             numbers |= {
                 (name, brace): numbers[name, line] for line, brace in braces if (name, line) in numbers
             }
@@ -181,14 +182,6 @@ def _in_copy(path: Path, tree: Path, copy: Path) -> Path:
     """Return the real path that a file of ``tree`` has in its ``copy``. Other files keep their paths."""
     real = tree.resolve()
     return copy.resolve() / path.relative_to(real) if path.is_relative_to(real) else path
-
-
-def _content(file: Path) -> bytes:
-    """A build may have moved or deleted a source."""
-    try:
-        return file.read_bytes()
-    except OSError:
-        return b""
 
 
 def _go_files(tree: Path, names: Iterable[str]) -> set[str]:

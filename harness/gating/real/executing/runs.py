@@ -36,13 +36,14 @@ from harness.executing.jobs import (
     with_report,
 )
 from harness.executing.worker_pool import LocalPool, warm_server
-from harness.gating.real.executing.client_files import observed
+from harness.gating.opened_files import observed
 from harness.gating.rounds import ObservedRun
 from harness.hunting.search_space.space import SearchSpace, trial_nodes
 from harness.hunting.search_space.workload_ranking import telling
 from harness.planning.spec import RunSpec
 from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_results
 from harness.storage import node_data
+from nemeses.fault import Fault, Target
 from nemeses.schedule import Schedule
 
 NO_START = "startup:failed"
@@ -261,3 +262,11 @@ def plain_run(space: SearchSpace, seed: int, time_limit: float) -> RunSpec:
     fewest_nodes = min(spec.nodes, space.system.nodes_min)
     nodes = max(trial_nodes(spec), fewest_nodes)
     return space.unless_stated(spec, nodes=nodes, rate=min(spec.rate, RATE_MAX), time_limit=time_limit)
+
+
+def ready_fault(family: str, shape: str, start_ms: int, length_ms: int, target: Target = "all") -> Fault:
+    """Return a fault that waits for the nodes to start and, unless another fault is active, for a write."""
+    stop_ms = start_ms + length_ms
+    return Fault(
+        start_ms=start_ms, stop_ms=stop_ms, family=family, shape=shape, target=target, when_ready=True
+    )

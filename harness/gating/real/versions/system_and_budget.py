@@ -99,3 +99,7 @@ class Subject:
     def on_base(self, run: RunSpec) -> RunSpec:
         """Return a run for the base alone. Its nodes start on the old version, and stay on it."""
         return replace(self.on_change(run), upgrade_from=self.base, system=self.base_client or run.system)
+
+    def on_both(self, run: RunSpec, prefix: str = "") -> dict[str, RunSpec]:
+        """Return the two runs of a pair by their names, of which the base's is the first."""
+        return {f"{prefix}base": self.on_base(run), f"{prefix}change": self.on_change(run)}

@@ -55,8 +55,6 @@ class TwoVersions:
         self._commit = commit
         self._files = files
         self._note = note
-        self._latest_builds: list[tuple[Order, Build]] = []
-        """These builds were made for the latest subject."""
         self.all_builds: list[tuple[Order, Build]] = []
         """These builds were made for all subjects so far."""
 
@@ -68,7 +66,7 @@ class TwoVersions:
             self._check_that_no_build_is_needed(spec)
         base_builder, change_builder = self._builders(command, makes_image=spec.traits.has_containers)
         lent_files = self._files_lent_to_base(spec)
-        self._latest_builds = []
+        earlier_builds = len(self.all_builds)
         old_build = self._build(base_builder, "the base", self._files.old | lent_files)
         new_build = self._build(change_builder, "the change", self._files.new)
 
@@ -106,14 +104,14 @@ class TwoVersions:
             unmeasured=unmeasured,
             watch=LineBreakpoints(compiled_lines, marked_build or new_build),
             evidence=evidence,
-            builds=self._latest_builds,
+            builds=self.all_builds[earlier_builds:],
         )
 
     def runtime(self, spec: RunSpec, choices: Choices) -> Subject:
         """Return a built-in protocol as real nodes. Both versions are copies, so neither has compiled modules."""
         builder = Builder(self._change.root, None, self._note)
         marks = Marks(self._change.edits(self._change.files_of(HOST)))
-        self._latest_builds = []
+        earlier_builds = len(self.all_builds)
         new_build = self._build(builder, "the change", self._files.new)
         real_spec = replace(spec, name=RUNTIME, env="process", transport="tcp", version=new_build.version)
         marked_build = self._build_with_marks(builder, marks)
@@ -124,7 +122,7 @@ class TwoVersions:
             marks=marks,
             marked_version=marked_build.version if marked_build else None,
             is_runtime=True,
-            builds=self._latest_builds,
+            builds=self.all_builds[earlier_builds:],
         )
 
     def _stack_subject(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
@@ -167,7 +165,6 @@ class TwoVersions:
     def _build_stack(self, command: str) -> tuple[Build, Build]:
         """Run the command in a copy of the base and in one of the change. Raises UsageError if it makes no file."""
         base_builder, change_builder = self._builders(command)
-        self._latest_builds = []
         old_build = self._build(base_builder, "the base", self._files.old)
         new_build = self._build(change_builder, "the change", self._files.new)
         if not new_build.products and command != NO_BUILD:
@@ -191,9 +188,7 @@ class TwoVersions:
         sources = {**self._files.listed_ignored, **sources}
         build = builder.build(name, sources, edited)
         portable_builder = with_fields(builder, note=print)
-        order = Order(portable_builder, name, sources, edited)
-        self._latest_builds.append((order, build))
-        self.all_builds.append((order, build))
+        self.all_builds.append((Order(portable_builder, name, sources, edited), build))
         return build
 
     def _build_with_marks(self, builder: Builder, marks: Marks) -> Build | None:

@@ -15,7 +15,11 @@ from pathlib import Path
 
 from harness.errors import UsageError
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.versions.file_comparison import (
+from harness.gating.real.versions.lacking_files import lacking_files
+from harness.gating.real.versions.stack_files import StackFiles
+from harness.gating.versions.builds import NO_BUILD, Build
+from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles, is_installed
+from harness.gating.versions.file_comparison import (
     DISTINCTIVE_BYTES,
     is_binary,
     is_executable,
@@ -23,10 +27,6 @@ from harness.gating.real.versions.file_comparison import (
     resembles,
     size,
 )
-from harness.gating.real.versions.lacking_files import lacking_files
-from harness.gating.real.versions.stack_files import StackFiles
-from harness.gating.versions.builds import NO_BUILD, Build
-from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles, is_installed
 from harness.limitations import Kind, Limitation
 from harness.storage.used_files import read_used
 from nemeses.types.upgrade import NEW, OLD

@@ -18,6 +18,7 @@ from harness.gating.simulated.cause.mixtures import Interference, Mixtures, OutO
 from harness.gating.simulated.cause.related_hunks import with_new_logic
 from harness.gating.simulated.cause.suspects import Suspects, UndecidedError
 from harness.gating.versions.edits import Edit
+from harness.gating.versions.file_comparison import content
 from harness.planning.spec import RunSpec
 from harness.planning.versions import former_file, root_of, source_of, tree_of
 
@@ -108,13 +109,8 @@ def _split_change(spec: RunSpec, base: str, changed: Sequence[Edit]) -> SplitCha
     new_paths = {edit.file: Path(edit.file).resolve() for edit in changed}
     old_paths = {path: base_tree / path.relative_to(root) for path in new_paths.values()}
     old_paths[source] = former_file(root, base_tree, source)  # the protocol's own file may have been renamed
-    contents = {file: (_content(old_paths[path]), _content(path)) for file, path in new_paths.items()}
+    contents = {file: (content(old_paths[path]), content(path)) for file, path in new_paths.items()}
     return SplitChange(contents)
-
-
-def _content(path: Path) -> bytes | None:
-    """Return a file's content, or None if this version lacks the file."""
-    return path.read_bytes() if path.is_file() else None
 
 
 def _find_cause(spec: RunSpec, signature: str, base: str, change: SplitChange, mixtures: Mixtures) -> Cause:

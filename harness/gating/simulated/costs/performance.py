@@ -23,6 +23,7 @@ from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
+from harness.executing.executor import Executor
 from harness.executing.jobs import Batch, JobError
 from harness.executing.planned_run import Limits
 from harness.executing.time_and_memory_limits import SpentError, within
@@ -270,7 +271,7 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
         measure_both = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
         return Batch(name, partial(_measure_in_time, measure_both, inquiry.left_s()), spec)
 
-    with inquiry.executor() as executor:
+    with Executor(inquiry.jobs, remote=inquiry.pool(), is_isolated=True) as executor:
         for job, pair, *_ in executor.results(next_pair):
             trial, number = running.pop(job.name)
             if isinstance(pair, JobError):

@@ -5,16 +5,17 @@ from __future__ import annotations
 import dataclasses
 import os
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.campaigns.failures.reruns import is_rerun
 from harness.campaigns.output.html_report import campaign_report
-from harness.campaigns.results.hunt_coverage import SHORT
+from harness.campaigns.results.counts import run_counts
 from harness.errors import HarnessError, UsageError
 from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.verdict_counts import RunTally
 from harness.executing.jobs import attempt, standalone_job
 from harness.executing.planned_run import Limits
 from harness.gating.answers import Answer, Finding, numbered_lines
@@ -116,19 +117,16 @@ class ChangeHunter(ChangeHunt):
         return f"seed {short_run.seed}: {short_run.why}" if short_run else self._aborted_run
 
     @property
-    def valid_runs(self) -> int:
-        return self.short.valid + _count_long_runs(self.runner.entries.values(), "valid")
+    def tally(self) -> RunTally:
+        """The runs so far, without the retries of known failures."""
+        return run_counts(
+            (entry for entry in self.runner.entries.values() if not is_rerun(entry.number)), self.short
+        )
 
     @property
     def passed_runs(self) -> int:
-        """The number of runs that were valid, or had only accepted failures."""
-        accepted = (entry for entry in self.runner.entries.values() if entry.is_accepted)
-        return self.valid_runs + self.short.accepted + _count_long_runs(accepted, "invalid")
-
-    @property
-    def invalid_runs(self) -> int:
-        long_runs = (entry for entry in self.runner.entries.values() if not is_rerun(entry.number))
-        return self.short.invalid + _count_long_runs(long_runs, "invalid")
+        tally = self.tally
+        return tally.valid + tally.accepted
 
     def observed(self, entry: Entry) -> ObservedRun:
         directory = self.runner.folder / entry.folder
@@ -150,13 +148,8 @@ class ChangeHunter(ChangeHunt):
             yield Limitation(Kind.NO_VERDICT, f"a node may hang ({self.aborted})")
         yield from self.minimum.lack_of_runs(self.passed_runs, self.hunted_s, at_least=RUNS_MIN)
         # The invalid runs do not count against the change, because the base has their failures too.
-        unknown_runs = self.scheduler.runs - self.valid_runs - self.invalid_runs
-        if unknown_runs > self.passed_runs:
+        if self.tally.unknown > self.passed_runs:
             yield Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
-
-
-def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
-    return sum(1 for entry in entries if entry.group != SHORT and entry.verdict == verdict)
 
 
 def hunt(inquiry: Inquiry) -> ChangeHunter:
@@ -172,10 +165,8 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, *, remembers: bool = True) ->
     A new failure is first minimized, and traced to the changed code.
     """
     hunter.runner.finish()
-    new_failure = hunter.new_failure
-    brief = (
-        f"No new failure in {count(hunter.valid_runs + hunter.invalid_runs, 'simulated run')} with faults."
-    )
+    new_failure, tally = hunter.new_failure, hunter.tally
+    brief = f"No new failure in {count(tally.runs - tally.unknown, 'simulated run')} with faults."
     found = hunter.begin_answer(_summary(hunter), brief, may_pass=new_failure is None)
     if new_failure:
         found.findings.append(_investigate_new_failure(inquiry, hunter, new_failure))
@@ -262,28 +253,16 @@ def _summary(hunter: ChangeHunter) -> str:
     retried = [failure for failure in hunter.runner.state.known if failure.state in ("again", "gone")]
     if retried:
         sentences.append(f"Retried {count(len(retried), 'known failure')}.")
-    sentences.append(_run_counts(hunter))
+    tally, short = hunter.tally, hunter.short.runs
+    sentences.append(
+        f"Made {count(tally.runs, 'run')} with faults ({tally.runs - short:,} long, {short:,} short): {tally}."
+    )
     if hunter.scheduler.differing:
         differing = count(hunter.scheduler.differing, "run")
         sentences.append(f"In at least {differing}, a node behaved differently from the base.")
     elif hunter.new_failure is None and hunter.attribution.backend.has_base:
         sentences.append("No node was seen to send or store anything that the base would not.")
     return " ".join(sentences)
-
-
-def _run_counts(hunter: ChangeHunter) -> str:
-    """Return a sentence that counts the runs by length, as the lines of progress do, and by verdict."""
-    retries = [number for number in hunter.runner.entries if is_rerun(number)]
-    total = hunter.scheduler.runs + len(retries)
-    short = hunter.short.runs
-    long = total - short
-    unknown = total - hunter.valid_runs - hunter.invalid_runs
-    verdicts = f"{hunter.valid_runs:,} were valid"
-    if hunter.invalid_runs > 0:
-        verdicts += f", {hunter.invalid_runs:,} invalid"
-    if unknown > 0:
-        verdicts += f", {unknown:,} unknown"
-    return f"Of {count(total, 'run')} with faults ({long:,} long, {short:,} short), {verdicts}."
 
 
 def _warnings(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:

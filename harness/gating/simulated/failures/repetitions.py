@@ -6,7 +6,7 @@ round therefore runs the same schedule with another seed.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from checkers.result import Result
 from harness.diagnosis.identity import Identity
@@ -43,10 +43,13 @@ class SimulatedBackend(Backend):
         return SHORT_RUN_ROUNDS if spec.short_ns else LONG_RUN_ROUNDS
 
 
-def execute(spec: RunSpec) -> tuple[Plan, Recording, list[Result]]:
+def execute(
+    spec: RunSpec, on_step: Callable[..., None] | None = None
+) -> tuple[Plan, Recording, list[Result]]:
     """Execute and check a run in memory. Raises SpentError at its limits, and whatever the protocol raises."""
     with within(LIMITS):
         plan = make_plan(spec)
+        plan.on_step = on_step
         recording = Recording(plan, None)
         recording.make(on_progress=None)
         return plan, recording, recording.results()

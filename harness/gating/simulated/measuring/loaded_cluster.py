@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -215,15 +216,11 @@ class LoadedCluster:
         only_writes: bool = False,
     ) -> list[Done]:
         """Perform ``count`` operations, about ``gap_ns`` apart, at the nodes that are not ``away``."""
-        return await self._run(
-            self._clients, count, lambda: gap_ns, clients, self.serving(away), only_writes, lambda: False
-        )
+        return await self._run(self._clients, count, lambda: gap_ns, self.serving(away), clients, only_writes)
 
     async def offer(self, count: int, gap_ns: int, away: Collection[str] = ()) -> list[Done]:
         """Send ``count`` writes that may well fail, and do not retry them."""
-        return await self._run(
-            self._probes, count, lambda: gap_ns, CLIENTS, self.serving(away), True, lambda: False
-        )
+        return await self._run(self._probes, count, lambda: gap_ns, self.serving(away))
 
     async def flood(self, count: int, nodes: Sequence[str], within_ns: int, end_ns: int) -> None:
         """Let new clients send ``count`` operations to ``nodes`` in turn. They give up at about ``end_ns``."""
@@ -233,7 +230,7 @@ class LoadedCluster:
         clients = self._interpreter(
             (2 + self._generation) * 10**6, count, sessions=False, timeout_ns=timeout_ns
         )
-        await self._run(clients, count, lambda: within_ns // count, count, nodes, False, lambda: False)
+        await self._run(clients, count, lambda: within_ns // count, nodes, count, only_writes=False)
 
     async def first_write(self, when: str, away: Collection[str] = ()) -> int:
         """Send writes until one is acknowledged, and return how long that took. Raises StallError."""
@@ -246,15 +243,8 @@ class LoadedCluster:
                 or bool(self._defect)
             )
 
-        await self._run(
-            self._probes,
-            float("inf"),
-            partial(self._poll_ns, began),
-            CLIENTS,
-            self.serving(away),
-            True,
-            is_over,
-        )
+        gap_ns = partial(self._poll_ns, began)
+        await self._run(self._probes, math.inf, gap_ns, self.serving(away), is_over=is_over)
         if self._written_ns is None:
             raise self._stalled(f"no write was acknowledged {when}")
         return self._written_ns - began
@@ -264,10 +254,10 @@ class LoadedCluster:
         interpreter: Interpreter,
         count: float,
         gap_ns: Callable[[], int],
-        clients: int,
         nodes: Sequence[str],
-        only_writes: bool,
-        is_over: Callable[[], bool],
+        clients: int = CLIENTS,
+        only_writes: bool = True,
+        is_over: Callable[[], bool] = lambda: False,
     ) -> list[Done]:
         self._done, self._written_ns = [], None
 

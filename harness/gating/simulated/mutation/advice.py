@@ -6,7 +6,6 @@ from collections.abc import Mapping
 
 from harness.gating.simulated.mutation.operators import Mutant
 from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
-from harness.gating.simulated.mutation.selection import Target
 from nodes.description import Claims
 
 ADVICE = {
@@ -23,12 +22,12 @@ def has_invariants(system: Claims) -> bool:
     return bool(system.invariants or system.step_invariants)
 
 
-def advice(system: Claims, outcomes: Mapping[Target, MutantResult]) -> str:
+def advice(system: Claims, outcomes: Mapping[Mutant, MutantResult]) -> str:
     """Return two sentences, or "" if the protocol has invariants or no mutant that ran has survived."""
     functions: dict[str, dict[str, None]] = {}
-    for target, outcome in outcomes.items():
+    for mutant, outcome in outcomes.items():
         if outcome.state in (MutantState.NO_DIFFERENCE, MutantState.DIFFERED):
-            functions.setdefault(_suggested(target.mutant), {})[target.mutant.function] = None
+            functions.setdefault(_suggested(mutant), {})[mutant.function] = None
     if has_invariants(system) or not functions:
         return ""
     parts = [f"{one} ({', '.join([*functions[one]][:FUNCTIONS_MAX])})" for one in ADVICE if one in functions]

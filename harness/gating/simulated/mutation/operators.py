@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from copy import copy
 from importlib.util import decode_source
 from io import BytesIO
@@ -16,7 +16,6 @@ from harness.gating.versions.edits import Function
 from harness.sim.triggers import Trigger, When, span_of
 
 Kind = Literal["condition", "wait", "bound", "statement", "boundary", "negation"]
-"""The first four drop something. A negation comes last, because its failure says the least."""
 SHIFTED: dict[type[ast.cmpop], ast.cmpop] = {
     ast.Lt: ast.LtE(),
     ast.LtE: ast.Lt(),
@@ -61,14 +60,13 @@ class _Mistake(NamedTuple):
     description: str
 
 
-def mutants_of(file: Path, only: Container[str] | None = None) -> list[Mutant]:
-    """Return the mutants of a file, or ``only`` of these functions, in the order of their lines."""
+def mutants_of(file: Path) -> list[Mutant]:
+    """Return the mutants of a file, in the order of their lines."""
     found = [
         Mutant(
             Trigger(str(file), span_of(node), when), name, kind, ast.unparse(node), replacement, description
         )
         for name, function in functions(ast.parse(file.read_bytes()))
-        if only is None or name in only
         for node, when, kind, replacement, description in _mistakes(function)
     ]
     return sorted(dict.fromkeys(found), key=lambda mutant: mutant.line)

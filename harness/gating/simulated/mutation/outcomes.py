@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
-from enum import IntEnum
+from enum import Enum
 from typing import NamedTuple
 
 from harness.gating.simulated.mutation.operators import Mutant
@@ -15,7 +15,7 @@ from splitbrain_io.english import count
 ACTIONS_MAX = 3
 
 
-class MutantState(IntEnum):
+class MutantState(Enum):
     UNREACHED = 1
     UNTRIGGERED = 2
     NO_DIFFERENCE = 3

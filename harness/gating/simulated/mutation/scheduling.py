@@ -1,8 +1,7 @@
-"""Divides the hunts of mutants among workers, in slices of CPU time."""
+"""Divides the hunts of mutants among workers."""
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -14,9 +13,9 @@ from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.executing.executor import Executor
 from harness.executing.jobs import Batch
 from harness.gating.simulated.cause.mixtures import entry_files, mirror
+from harness.gating.simulated.mutation.operators import Mutant
 from harness.gating.simulated.mutation.outcomes import MutantResult, outcome_of
 from harness.gating.simulated.mutation.search import FIRST_REPLAYS, Search
-from harness.gating.simulated.mutation.selection import Target
 from harness.gating.simulated.mutation.worker import Supervisors, Worker
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
@@ -43,62 +42,51 @@ class MutantHunts:
     seed: int
     cpu_s: float
     """the limit for each mutant"""
-    on_outcome: Callable[[Target, MutantResult], None] = lambda *_: None
+    on_outcome: Callable[[Mutant, MutantResult], None] = lambda *_: None
     """is told of each hunt that ends"""
-    unmutated_failures: list[tuple[RunSpec, str]] = field(default_factory=list)
-    """as in ``Search``"""
+    unmutated_failures: set[str] = field(default_factory=set)
+    """the anomalies that the hunts have ignored, because the unmutated code has them too"""
 
-    def run(self, targets: Sequence[Target], jobs: int) -> dict[Target, MutantResult]:
-        outcomes = {target: self._outcome(target, None) for target in targets}
-        waiting: deque[tuple[Target, Search | None]] = deque(
-            (target, None) for target in targets if self.sightings[target.mutant.trigger].is_met
-        )
+    def run(self, mutants: Sequence[Mutant], jobs: int) -> dict[Mutant, MutantResult]:
+        outcomes = {mutant: outcome_of(mutant, self.sightings[mutant.trigger], None) for mutant in mutants}
         workers = [Worker() for _ in range(jobs)]
         idle = list(workers)
 
-        def advance(worker: Worker, target: Target, search: Search | None) -> tuple[Worker, Target, Search]:
-            return worker, target, self._advanced(worker, search or self._begun(target, scratch))
+        def hunt(mutant: Mutant) -> tuple[Mutant, Search]:
+            worker = idle.pop()
+            search = self._hunted(worker, self._begun(mutant, scratch))
+            idle.append(worker)
+            return mutant, search
 
-        def next_slice() -> Batch | None:
-            if not (waiting and idle):
-                return None
-            return Batch("a mutant", partial(advance, idle.pop(), *waiting.popleft()), self.space.base)
-
+        triggered = (mutant for mutant in mutants if self.sightings[mutant.trigger].is_met)
+        batches = (Batch("a mutant", partial(hunt, mutant), self.space.base) for mutant in triggered)
         with TemporaryDirectory(prefix="splitbrain-mutants-") as scratch, ExitStack() as closing:
             for worker in workers:
                 closing.callback(worker.close)
             executor = closing.enter_context(Executor(jobs, local=Supervisors(jobs), is_isolated=True))
             for worker in workers:  # as after Ctrl-C
                 closing.callback(worker.stop)
-            for ended in executor.results(next_slice):
-                worker, target, search = ended.result
-                idle.append(worker)
-                outcomes[target] = self._outcome(target, search)
-                if search.is_over or search.cpu_s >= self.cpu_s:
-                    self.on_outcome(target, outcomes[target])
-                else:
-                    waiting.appendleft((target, search))
+            for _, (mutant, search), *_ in executor.results(partial(next, batches, None)):
+                self.unmutated_failures |= search.ignored
+                outcomes[mutant] = outcome_of(mutant, self.sightings[mutant.trigger], search)
+                self.on_outcome(mutant, outcomes[mutant])
         return outcomes
 
-    def _outcome(self, target: Target, search: Search | None) -> MutantResult:
-        return outcome_of(target.mutant, self.sightings[target.mutant.trigger], search)
-
-    def _advanced(self, worker: Worker, search: Search) -> Search:
-        hang_s = HANG_S + HANG_RUNS * self.short.cpu_s / max(1, self.short.runs)
-        if not all(spec.short_ns for spec in search.replays):
-            hang_s *= LONG_FACTOR
-        slice_s = max(SLICE_S, search.cpu_s / 2)
-        search = worker.advanced(search, min(self.cpu_s, search.cpu_s + slice_s), hang_s)
-        self.unmutated_failures += search.unmutated_failures
-        search.unmutated_failures = []
+    def _hunted(self, worker: Worker, search: Search) -> Search:
+        """Hunt in slices of CPU time, so that a mutant which hangs is noticed soon."""
+        usual_hang_s = HANG_S + HANG_RUNS * self.short.cpu_s / max(1, self.short.runs)
+        while search.cpu_s < self.cpu_s and not (search.is_over or worker.is_stopped):
+            hang_s = usual_hang_s * (1 if all(spec.short_ns for spec in search.replays) else LONG_FACTOR)
+            slice_s = max(SLICE_S, search.cpu_s / 2)
+            search = worker.advanced(search, min(self.cpu_s, search.cpu_s + slice_s), hang_s)
         return search
 
-    def _begun(self, target: Target, scratch: str) -> Search:
+    def _begun(self, mutant: Mutant, scratch: str) -> Search:
         root = root_of(source_of(self.space.base))
         tree = Path(mkdtemp(dir=scratch), "tree").resolve()
         files = {file: file.read_bytes() for file in entry_files(self.space.base)}
-        mirror(root, tree, files | {Path(target.mutant.trigger.file): target.mutant.source()})
-        replays = _replays(self.sightings[target.mutant.trigger].witnesses)
+        mirror(root, tree, files | {Path(mutant.trigger.file): mutant.source()})
+        replays = _replays(self.sightings[mutant.trigger].witnesses)
         return Search(self.space, str(tree), str(root), replays, self.seed + SEED_OFFSET, set(self.failures))
 
 

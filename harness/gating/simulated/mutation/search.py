@@ -17,18 +17,16 @@ from msgspec.structs import replace
 from checkers.faults import PHASE
 from harness.diagnosis.severity import signatures
 from harness.errors import UsageError
-from harness.executing.time_and_memory_limits import SpentError, within
-from harness.gating.simulated.failures.repetitions import signatures_of
+from harness.executing.time_and_memory_limits import SpentError
+from harness.gating.simulated.failures.repetitions import execute, signatures_of
 from harness.hunting.recipes.rare_behaviours import Corpus, Kind, Origin
 from harness.hunting.search_space.space import SearchSpace
-from harness.hunting.simulating.execute_short_runs import LIMITS, batch
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.hunting.simulating.run_features import FeatureCollector
 from harness.planning.other_version import in_version
-from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
-from harness.running.run import Recording
 
 FIRST_REPLAYS, REPLAY_EVERY = 4, 3
 """After the first replays, one in this many runs is a replay while there are differences to follow."""
@@ -63,8 +61,6 @@ class Search:
     """the failure that the mutant has caused"""
     error: str = ""
     """why the mutant cannot be hunted"""
-    unmutated_failures: list[tuple[RunSpec, str]] = field(default_factory=list)
-    """the runs that the working tree itself turned out to fail, each with its worst anomaly"""
 
     @property
     def is_over(self) -> bool:
@@ -110,20 +106,12 @@ class Search:
     def _replay(self, spec: RunSpec) -> None:
         collector = FeatureCollector(spec, Origin("", spec.seed), self.original)
         try:
-            planned = make_plan(spec)
-            planned.on_step = collector.step
-            recording = Recording(planned, None)
-            with within(LIMITS):
-                recording.make(None)
-                found = signatures(recording.results())
+            _, recording, results = execute(spec, collector.step)
         except (Exception, SpentError) as e:  # noqa: BLE001  the gate passes no change whose runs cannot end
-            with within(LIMITS):  # this raises too if the mutant is not the cause
-                unmutated = Recording(make_plan(replace(spec, version=self.original)), None)
-                unmutated.make(None)
-                unmutated.results()
+            execute(replace(spec, version=self.original))  # This raises too if the mutant is not the cause.
             self.noticed = "a run hangs" if isinstance(e, SpentError) else f"a run raises {type(e).__name__}"
             return
-        if found:
+        if found := signatures(results):
             self._check(spec, found[0])
             return
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
@@ -143,10 +131,7 @@ class Search:
         """Count a failure only if the unmutated code passes the same run."""
         if not signature or signature in self.ignored:
             return
-        unmutated = replace(spec, version=None)
-        shown = signatures_of(unmutated)
-        if shown:
-            self.unmutated_failures.append((unmutated, shown[0]))
+        shown = signatures_of(replace(spec, version=None))
         self.ignored.update(shown)
         if signature not in shown:
             self.noticed = signature

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
 
-from harness.gating.answers import SourceRange
 from harness.gating.simulated.mutation.operators import Mutant, mutants_of
 from harness.gating.versions.edits import Edit
 from harness.planning import versions
@@ -20,27 +18,21 @@ Name = tuple[Path, str]
 """a file, and a class or function at its top level"""
 
 
-class Target(NamedTuple):
-    """A mutant, and the place in the working tree that it says something about."""
-
-    mutant: Mutant
-    place: SourceRange
-
-
-def of_protocol(spec: RunSpec) -> list[Target]:
+def of_protocol(spec: RunSpec) -> list[Mutant]:
     """Return the mutants of all code in the protocol's repository that its nodes can run, except planted bugs."""
-    system = as_declared(spec)
     root = versions.root_of(versions.source_of(spec))
-    names = _names(Checks(system).protocol.definitions) - _planted(spec)
+    names = _of_nodes(spec)
     files = sorted({file for file, _ in names if file.is_relative_to(root)})
-    return [
-        _in_place(one) for file in files for one in mutants_of(file) if _name(file, one.function) in names
-    ]
+    return [one for file in files for one in mutants_of(file) if _name(file, one.function) in names]
 
 
 def node_files(spec: RunSpec) -> set[Path]:
     """Return the files with code that the protocol's nodes can run."""
-    return {file for file, _ in _names(Checks(as_declared(spec)).protocol.definitions) - _planted(spec)}
+    return {file for file, _ in _of_nodes(spec)}
+
+
+def _of_nodes(spec: RunSpec) -> set[Name]:
+    return _names(Checks(as_declared(spec)).protocol.definitions) - _planted(spec)
 
 
 def of_nodes(spec: RunSpec, changed: Sequence[Edit]) -> list[Edit]:
@@ -67,7 +59,3 @@ def _names(definitions: Iterable[Definition]) -> set[Name]:
 
 def _name(file: Path, function: str) -> Name:
     return file, function.partition(".")[0]
-
-
-def _in_place(mutant: Mutant) -> Target:
-    return Target(mutant, SourceRange(mutant.trigger.file, mutant.line, mutant.line))

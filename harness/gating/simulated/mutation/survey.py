@@ -14,9 +14,10 @@ from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.errors import HarnessError, UsageError
 from harness.executing.executor import Executor
 from harness.executing.jobs import Batch, JobError
+from harness.gating.simulated.mutation.operators import Mutant
 from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
 from harness.gating.simulated.mutation.scheduling import MutantHunts
-from harness.gating.simulated.mutation.selection import Target, of_protocol
+from harness.gating.simulated.mutation.selection import of_protocol
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.search_space.space import SearchSpace
@@ -30,56 +31,56 @@ SERIES = 250
 """short runs of the unmutated protocol in one job for a worker"""
 
 
-def shuffled(spec: RunSpec, patterns: Sequence[str], seed: int) -> list[Target]:
+def shuffled(spec: RunSpec, patterns: Sequence[str], seed: int) -> list[Mutant]:
     """Return the mutants of the functions that match a pattern, or of all, in random order. Raises UsageError."""
-    targets = of_protocol(spec)
-    if not targets:
+    mutants = of_protocol(spec)
+    if not mutants:
         raise UsageError(f"mutate: --system: {spec.system} has no code to mutate outside installed packages")
     for pattern in patterns:
-        if not any(_matches(target, pattern) for target in targets):
-            example = targets[0].mutant.function
+        if not any(_matches(mutant, pattern) for mutant in mutants):
+            example = mutants[0].function
             raise UsageError(
                 f"mutate: --function: no mutant is in {pattern!r}; expected a name such as {example}"
             )
-    chosen = [one for one in targets if any(_matches(one, pattern) for pattern in patterns or ["*"])]
+    chosen = [one for one in mutants if any(_matches(one, pattern) for pattern in patterns or ["*"])]
     return Streams(seed).stream("mutants").shuffle(chosen)
 
 
-def _matches(target: Target, pattern: str) -> bool:
-    name = target.mutant.function
+def _matches(mutant: Mutant, pattern: str) -> bool:
+    name = mutant.function
     return any(fnmatchcase(part, pattern) for part in (name, *name.split(".")))
 
 
 def measure(
     spec: RunSpec,
-    targets: Sequence[Target],
+    mutants: Sequence[Mutant],
     seeds: range,
     cpu_s: float,
     jobs: int,
     say: Callable[[str], None],
-) -> dict[Target, MutantResult]:
+) -> dict[Mutant, MutantResult]:
     """Run the unmutated protocol once for each seed, and then hunt each mutant for ``cpu_s``. Raises UsageError."""
     space = prepare(spec).space
     say(f"looking for runs that reach the mutants, among {len(seeds):,} of the unmutated protocol")
-    with probing([], [target.mutant.trigger for target in targets]) as probes:
+    with probing([], [mutant.trigger for mutant in mutants]) as probes:
         short = _unmutated_runs(space, seeds, jobs)
         sightings = probes.triggers.sightings()
     if not short.valid:
         raise UsageError("mutate: no run of the unmutated protocol was valid; `splitbrain hunt` shows why")
 
     began = time.monotonic()
-    hunted = sum(sightings[target.mutant.trigger].is_met for target in targets)
-    done: list[Target] = []
+    hunted = sum(sightings[mutant.trigger].is_met for mutant in mutants)
+    done: list[Mutant] = []
 
-    def show(target: Target, outcome: MutantResult) -> None:
-        done.append(target)
+    def show(mutant: Mutant, outcome: MutantResult) -> None:
+        done.append(mutant)
         left_s = (time.monotonic() - began) * (hunted - len(done)) / len(done)
         left = f"; about {left_text(left_s)}" if left_s >= SHOWN_FROM_S else ""
-        say(f"  {target.mutant.function}, line {target.mutant.line}: {outcome.text}{left}")
+        say(f"  {mutant.function}, line {mutant.line}: {outcome.text}{left}")
 
     hunts = MutantHunts(space, short, set(short.failures), sightings, seeds[0], cpu_s, on_outcome=show)
-    outcomes = hunts.run(targets, jobs)
-    if failures := sorted({*short.failures, *(signature for _, signature in hunts.unmutated_failures)}):
+    outcomes = hunts.run(mutants, jobs)
+    if failures := sorted({*short.failures, *hunts.unmutated_failures}):
         say(f"warning: the unmutated protocol fails too, so these do not count: {', '.join(failures)}")
     return outcomes
 
@@ -113,15 +114,15 @@ def _series(space: SearchSpace, seeds: range) -> ShortRuns:
     return totals
 
 
-def survivors(outcomes: Mapping[Target, MutantResult]) -> Iterator[str]:
+def survivors(outcomes: Mapping[Mutant, MutantResult]) -> Iterator[str]:
     """Yield the lines that list, by function, the mutants that were not noticed."""
-    ordered = sorted(outcomes, key=lambda target: target.mutant)
-    for (file, function), group in groupby(ordered, lambda one: (one.place.file, one.mutant.function)):
-        targets = list(group)
-        left = [target for target in targets if outcomes[target].state != MutantState.NOTICED]
+    ordered = sorted(outcomes)
+    for (file, function), group in groupby(ordered, lambda one: (one.trigger.file, one.function)):
+        mutants = list(group)
+        left = [mutant for mutant in mutants if outcomes[mutant].state != MutantState.NOTICED]
         if left:
-            noticed = f"noticed {len(targets) - len(left)} of {count(len(targets), 'mutant')}"
+            noticed = f"noticed {len(mutants) - len(left)} of {count(len(mutants), 'mutant')}"
             yield f"{function} ({os.path.relpath(file)}): {noticed}"
-        for target in left:
-            yield f"  line {target.mutant.line}: {target.mutant.description}"
-            yield f"    {outcomes[target].text}"
+        for mutant in left:
+            yield f"  line {mutant.line}: {mutant.description}"
+            yield f"    {outcomes[mutant].text}"

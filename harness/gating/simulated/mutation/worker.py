@@ -41,12 +41,10 @@ class Worker:
         self._slices = 0
 
     def advanced(self, search: Search, cpu_s: float, hang_s: float) -> Search:
-        """Return ``search.advanced(cpu_s)``, or ``search`` itself if the worker is stopped.
+        """Return ``search.advanced(cpu_s)``, or ``search`` itself if the process has ended.
 
         A mutant that takes ``hang_s`` more counts as noticed, because the gate passes no change that hangs.
         """
-        if self.is_stopped:
-            return search
         process, usage = self._ready()
         cpu_max_s = _cpu_s(usage) + cpu_s - search.cpu_s + hang_s
         memory_max = usage.memory_info().rss + (MEMORY_MB << 20)

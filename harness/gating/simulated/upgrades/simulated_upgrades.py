@@ -19,6 +19,7 @@ from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
 from harness.diagnosis.identity import Identity
 from harness.errors import HarnessError, one_line
+from harness.executing.executor import Executor
 from harness.executing.jobs import Batch, JobError
 from harness.executing.time_and_memory_limits import SpentError
 from harness.gating.attribution import Attribution
@@ -193,10 +194,6 @@ def _upgrade_spec(space: SearchSpace, seed: int) -> RunSpec:
 
 def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun]:
     """Execute runs, in worker processes if there are several."""
-    if inquiry.jobs == 1 and inquiry.copies is None:
-        with seldom_collecting():
-            yield from map(_execute_one, specs)
-        return
 
     def batch() -> Batch | None:
         some = list(islice(specs, BATCH))
@@ -204,7 +201,7 @@ def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[Upgrad
             return None
         return Batch(f"upgrades from seed {some[0].seed}", partial(_execute_batch, some), some[0])
 
-    with inquiry.executor() as executor:
+    with Executor(inquiry.jobs, remote=inquiry.pool()) as executor:
         for job, made, *_ in executor.results(batch):
             if isinstance(made, JobError):
                 raise HarnessError(f"{job.name}: {made.message}")

@@ -1,10 +1,10 @@
-"""Executes a run in a worker, and observes which files the client and the checks import or open there."""
+"""Executes a run in a worker, and observes which files the user's code imports or opens there."""
 
 from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -25,16 +25,13 @@ def observed[T](search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T
     inputs.search_path[:] = search_path
     opened_files = _record_opened_files()
     result = execute()
-    files = {*opened_files, *_files_of_imported_modules()}
-    return result, frozenset(_resolved(file) for file in files)
+    return result, frozenset((*map(_resolved, tuple(opened_files)), *loaded_module_files()))
 
 
-def _files_of_imported_modules() -> Iterator[str]:
-    for module in list(sys.modules.values()):
-        attributes = getattr(module, "__dict__", {})
-        file = attributes.get("__file__")
-        if isinstance(file, str):
-            yield file
+def loaded_module_files() -> list[Path]:
+    """Return the files of all modules that this process has imported."""
+    files = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))
+    return [_resolved(file) for file in files if isinstance(file, str)]
 
 
 @cache
