@@ -110,7 +110,10 @@ RULES = {
     ),
     Kind.NOT_EXERCISED: Rule(Effect.UNTESTED, "No changed line ran."),
     Kind.NOT_COMPARED: Rule(Effect.WARNING, "The base lacks the system, or does not work."),
-    Kind.UNTRIED: Rule(Effect.WARNING, "A workload was skipped, or no run used a part of the change."),
+    Kind.UNTRIED: Rule(
+        Effect.WARNING,
+        "A workload was skipped, a failure was steered around, or no run used a part of the change.",
+    ),
     Kind.STARVED: Rule(
         Effect.WARNING, "A run lacked CPU time, or a failure was put down to that.", needs_review=False
     ),

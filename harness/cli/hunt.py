@@ -161,7 +161,8 @@ def _say_result(result: HuntResult) -> None:
         say_lines(display.lines(runs, tried))
     elif code == INVALID:  # What was left untested says nothing about a failure, but more may be hiding.
         kinds = (Kind.UNCONFIRMED, Kind.STARVED, Kind.TOO_FEW_RUNS)
-        say_lines(brief_lines(one for one in limitations if one.kind in kinds), "yellow")
+        steered = [one for one in tried.limitations if one.kind is Kind.UNTRIED]
+        say_lines(brief_lines([*steered, *(one for one in limitations if one.kind in kinds)]), "yellow")
         say_lines(display.unrepeated(runs, tried.short), "bold")
     else:
         say_lines(brief_lines(one for one in limitations if one.text not in outcome), "yellow")

@@ -5,6 +5,7 @@ A kill is a ``kill`` whether a schedule, a step of the simulator or a message ha
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -76,6 +77,11 @@ def _plain_noun(name: str) -> str:
     family, _, variant = name.partition(":")
     words = f"{variant} {family}".strip()
     return f"{'an' if words.startswith(tuple('aeio')) else 'a'} {words} fault"
+
+
+def setting_in_words(name: str, value: Any) -> str:
+    """Name a setting with its value, as in ``mode=wal`` or ``sync=false``."""
+    return f"{name}={value if isinstance(value, str) else json.dumps(value, default=repr)}"
 
 
 def type_of(family: str, shape: str, parameters: Mapping[str, Any]) -> str:

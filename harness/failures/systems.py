@@ -31,7 +31,8 @@ def system_of(spec: RunSpec) -> str:
     settings = config_of(spec)
     if settings:
         with suppress(UsageError):  # The system's file may be gone.
-            drawn = drawn_settings(under_test(spec))
+            system = under_test(spec)
+            drawn = drawn_settings(system).union(system.setting_values)
             settings = {setting: value for setting, value in settings.items() if setting not in drawn}
     stated = [*map(_in_project, spec.args), *(f"{one}={settings[one]}" for one in sorted(settings))]
     if not stated:

@@ -54,8 +54,7 @@ class Subject(msgspec.Struct, kw_only=True):
     @property
     def config(self) -> dict[str, Any]:
         """The configuration passed to the system's nodes."""
-        found: dict[str, Any] = self.spec.options.get("config", {})
-        return found
+        return self.sut.with_first_values(self.spec.options.get("config", {}))
 
     @property
     def checkers(self) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
+from types import NoneType
 from typing import Any
 
 from msgspec.structs import replace
@@ -103,6 +104,14 @@ class SystemUnderTest(Claims, frozen=True, kw_only=True):
     """the nodes that get no faults, or not all"""
     run_defaults: Mapping[str, Any] = {}
     """fields of a run that suit it better than the usual defaults"""
+    setting_values: Mapping[str, tuple[Any, ...]] = {}
+    """the values that a third-party system lists for some of its settings. Hunts try them all"""
+
+    def with_first_values(self, config: dict[str, Any]) -> dict[str, Any]:
+        """Return a run's ``config`` with the first listed value of each setting that it omits."""
+        if not (self.setting_values and isinstance(config, dict)):  # The system rejects any other form.
+            return config
+        return {name: values[0] for name, values in self.setting_values.items()} | config
 
     @property
     def as_protocol(self) -> System:
@@ -186,7 +195,19 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         has_own_files=True,
         extra_faults=frozenset({lose_reply.NAME, maintenance.NAME, "restart", *SWEEPS, *HOLDS}),
         unusual_faults=frozenset(unusual),
+        setting_values=_listed_values(adapter.settings),
     )
+
+
+def _listed_values(settings: Mapping[str, Any]) -> dict[str, tuple[Any, ...]]:
+    """Return the settings that have a list in place of a description. Raises ValueError."""
+    listed = {name: values for name, values in settings.items() if isinstance(values, list | tuple)}
+    for name, values in listed.items():
+        if not values or not all(type(value) in (str, int, float, bool, NoneType) for value in values):
+            raise ValueError(
+                f"settings: {name}: expected a list of texts, numbers or booleans, got {values!r}"
+            )
+    return {name: tuple(values) for name, values in listed.items()}
 
 
 def of_client_file(adapter: ClientFileAdapter) -> SystemUnderTest:

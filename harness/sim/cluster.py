@@ -650,7 +650,8 @@ class SimCluster:
         search = partial(Search, setting, self.world.streams.stream("rounds"), fault.branches)
         self._prompts.retry_within_ns = 2 * setting.recovery_us * 1_000
         steps = fault.steps
-        player = Player(parts, search if steps is None else lambda _: Script(steps))
+        without = str(fault.parameters.get("without", "")).split()
+        player = Player(parts, search, without) if steps is None else Player(parts, lambda _: Script(steps))
         self._manual = player.cluster
         self.invariants.on_near_miss = player.cluster.nearly_failed
         if self._leader is not None and setting.leader is not None:

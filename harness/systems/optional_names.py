@@ -96,7 +96,10 @@ def _are_paths(value: Any) -> bool:
 
 FORMS = {
     **{hook: _hook(hook) for hook in HOOKS},
-    "settings": Form("a mapping of setting names to descriptions", lambda value: isinstance(value, Mapping)),
+    "settings": Form(
+        "a mapping of setting names to descriptions or lists of values",
+        lambda value: isinstance(value, Mapping),
+    ),
     "unknown_errors": Form("exception classes, such as (pymysql.MySQLError,)", _are_exceptions),
     "groups": Form("a list of splitbrain.Group", lambda value: isinstance(value, list | tuple)),
     "needs": Form("a function needs(request)", callable),

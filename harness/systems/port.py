@@ -185,8 +185,9 @@ class Adapter:
     """The base class of adapters, which tell the harness how to run and query a system under test.
 
     ``requests`` lists the supported Maelstrom request types, and ``programs`` the executables required on the PATH.
-    ``settings`` maps each allowed key of ``options.config`` to its description. ``image`` names the Docker image; if
-    it is empty, one is built from ``files`` and the Debian ``packages``. Optional hooks do nothing by default.
+    ``settings`` maps each allowed key of ``options.config`` to its description, or to a list of values. The first of
+    those is the default, and hunts try them all. ``image`` names the Docker image; if it is empty, one is built from
+    ``files`` and the Debian ``packages``. Optional hooks do nothing by default.
     """
 
     name: str
@@ -221,7 +222,7 @@ class Adapter:
     needs: Needs | None = None
     """``(request)``: the groups or nodes that a request needs. None: every request needs all groups."""
     promises: Promises = Promises()
-    settings: Mapping[str, str] = {}
+    settings: Mapping[str, str | Sequence[Any]] = {}
 
     def check(self, config: Mapping[str, Any]) -> None:
         """Raise ValueError with a one-line message if ``config`` is invalid."""

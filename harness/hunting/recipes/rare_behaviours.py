@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from harness.hunting.search_space.steering import Steering
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from nemeses.draws import weighted
@@ -76,7 +77,9 @@ class Feature(msgspec.Struct, array_like=True):
 class Corpus:
     """What a series of short runs has shown: its rates of messages, and in a hunt of a change its features."""
 
-    def __init__(self) -> None:
+    def __init__(self, steering: Steering | None = None) -> None:
+        self.steering = steering
+        """If this is set, the series steers around its frequent failures."""
         self.features: dict[Kind, dict[Hashable, Feature]] = {kind: {} for kind in Kind}
         self.runs = self.steps = 0
         self.reaching = 0

@@ -5,18 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import chain
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.failures.repeating import SEEDS
 from harness.hunting.recipes.rare_behaviours import Corpus, Origin
 from harness.hunting.recipes.real_hunt_state import RealState
 from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.search_space.steering import Detour
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade, upgrade_faults
 from nemeses.aiming import aim
 from nemeses.types import upgrade
+
+DETOUR_SEEDS, SEED_STRIDE = 20, 10**12
 
 
 @dataclass
@@ -85,6 +90,17 @@ def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
                 spec.op_timeout = draft.space.base.op_timeout
             return Generated(recipe.name, upgrading(draft.space, spec))
     raise AssertionError("no recipe gave a run")
+
+
+def on_detour(
+    space: SearchSpace, detour: Detour, run: Generated, of_seed: Callable[[int], Generated]
+) -> Generated | None:
+    """Return a simulated run without a detour's triggers. If it needs one, distant seeds are tried instead."""
+    others = (of_seed((run.spec.seed + number * SEED_STRIDE) % SEEDS) for number in range(1, DETOUR_SEEDS))
+    for candidate in chain([run], others) if detour.triggers else ():
+        if spec := detour.applied(space, candidate.spec):
+            return candidate._replace(spec=spec)
+    return None
 
 
 def upgrading(space: SearchSpace, spec: RunSpec) -> RunSpec:

@@ -23,6 +23,7 @@ from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
 from harness.hunting.scheduling.undecided_runs import UndecidedRuns
 from harness.hunting.search_space.space import tried
+from harness.hunting.search_space.steering import NO_DETOUR
 from harness.limitations import Limitation
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import SETTLING_S
@@ -68,20 +69,26 @@ class ApplicationScheduler(Scheduler):
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
         seed = self._seed + self._long_begun
-        for names in [*self._waiting] or self._mixtures(seed):
+        detour = NO_DETOUR if self._waiting else self._detour()
+        for names in [*self._waiting] or self._mixtures(seed, detour.left_out):
             run = service_run(self.space, names, seed)
             if self.expected_s(run.spec) <= search_s:
                 with suppress(ValueError):
                     self._waiting.remove(names)
                 planned = self._planned(Generated(RECIPE, run.spec))
                 self._names[planned.number] = names, run.names
+                self._left_out.update(detour.reasons)
                 return planned
         return None
 
-    def _mixtures(self, seed: int) -> list[list[str]]:
+    def _mixtures(self, seed: int, left_out: frozenset[str]) -> list[list[str]]:
         draws = Streams(seed).stream("hunt")
         effective = [turn for turn in self.space.turns if turn not in self._idle] or self.space.turns
-        return [grouped(self.space, draws.shuffle(effective))[0] for _ in range(DRAWS)]
+        allowed = [turn for turn in effective if left_out.isdisjoint(_ingredients([turn]))] or effective
+        return [grouped(self.space, draws.shuffle(allowed))[0] for _ in range(DRAWS)]
+
+    def _observe(self, job: Job, entry: Entry) -> None:  # noqa: ARG002
+        self._steering.observe_named(_ingredients(entry.nemesis), entry.failures)
 
     def expected_s(self, spec: RunSpec) -> float:
         guess_s = self._start_s + ENDING_S + (SETTLING_S.of(spec) if spec.eventually else 0.0)
@@ -134,6 +141,11 @@ class ApplicationScheduler(Scheduler):
             shrinking_s = self.shrinking_s() if self.has_failed and self._bounds.shrink_s else 0.0
             yield self._unfinished_pass(progress, self._specs_of(self._unfinished), shrinking_s)
         yield from self._undecided.limitations(runs)
+
+
+def _ingredients(turns: list[str]) -> list[str]:
+    """Return faults on services, and their types."""
+    return [name for turn in turns for name in (turn, turn.partition(":")[0])]
 
 
 def _effective(directory: Path, origins: list[str]) -> set[str]:

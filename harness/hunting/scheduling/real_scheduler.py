@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -26,7 +26,7 @@ from harness.hunting.preparing.startup_faults import RiskyFaults
 from harness.hunting.preparing.workload_trials import Trials, try_pending
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real import fault_pairs, first_pass, guest_runs, sweeps
-from harness.hunting.recipes.real.maintenance import MaintenanceTurns
+from harness.hunting.recipes.real.maintenance import MaintenanceTurns, operations_in
 from harness.hunting.recipes.real.recipe_time_shares import LONGER, RECIPES, due_runs
 from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe
@@ -35,7 +35,10 @@ from harness.hunting.scheduling.undecided_runs import UndecidedRuns
 from harness.hunting.search_space import load
 from harness.hunting.search_space.run_length_for_leases import Expiry, needed_s
 from harness.hunting.search_space.space import AT_START, SearchSpace, runnable, tried
-from harness.limitations import Limitation
+from harness.hunting.search_space.steering import NO_DETOUR, Detour
+from harness.hunting.search_space.varied_settings import ListedValues
+from harness.limitations import Kind, Limitation
+from harness.planning.maintenance import is_maintenance
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
@@ -101,30 +104,36 @@ class RealScheduler(Scheduler):
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
         self._first_pass = first_pass.FirstPassProgress(self.space, self._state.waiting)
         self._undecided = UndecidedRuns()
+        self._listed_values = ListedValues(self.space)
+        self._spent_s = {False: self._state.spent_s, True: defaultdict(float)}
+        """The usual runs and those on a detour each divide their own time among the recipes."""
+        self._spent_s_by_run: dict[int, defaultdict[str, float]] = {}
 
         opening = self._opening_run()
         opening_spec = self._shortened_to_fit(opening.spec)
-        self.first = self._first_run(self._with_final_settings(opening.recipe, opening_spec, bounds.seconds))
+        self.first = self._first_run(
+            self._with_final_settings(opening._replace(spec=opening_spec), bounds.seconds)
+        )
         begins_with_it = self._long_begun > 0
         if begins_with_it:
             self._record_begun(self.first)
 
     def _opening_run(self) -> Generated:
         """Return the first run that is due. Skip a load run if it would leave no time for a run with faults."""
-        runs = self._due_runs(self._seed)
+        runs = self._due_runs(self.space, self._seed)
         first = next(runs)
         alternative = next(runs, first) if first.recipe == load.LOAD else first
         has_time_for_both = self._bounds.seconds > 2 * self.expected_s(alternative.spec)
         return first if has_time_for_both else alternative
 
-    def _due_runs(self, seed: int) -> Iterator[Generated]:
+    def _due_runs(self, space: SearchSpace, seed: int) -> Iterator[Generated]:
         """Yield a run with this seed from each recipe that is due, in the order of the recipes."""
         number = self._long_begun
 
         def random_run(space: SearchSpace, _streams: Streams) -> RunSpec:
             return drawn(space, seed, number)
 
-        draft = Draft(self.space, Streams(seed), random_run, hunt=self._state)
+        draft = Draft(space, Streams(seed), random_run, hunt=self._state)
         return due_runs(self._recipes, draft)
 
     def _shortened_to_fit(self, spec: RunSpec) -> RunSpec:
@@ -171,13 +180,19 @@ class RealScheduler(Scheduler):
         self._first_pass.prefer(self._can_begin)
 
     def _plan_next_run(self, room_s: float) -> Planned | None:
-        """Plan the first due run whose faults are available and that ends in time. Skip seeds that give none."""
+        """Plan the first due run whose faults are available and that ends in time. Skip seeds that give none.
+
+        The first pass needs all faults and workloads, so until then a detour leaves out only settings.
+        """
+        detour = self._detour().of_settings() if self._state.waiting else self._detour()
+        space = detour.narrowed(self.space)
+        self._state.spent_s = self._spent_s[bool(detour.triggers) and not self._state.waiting]
         for seed in range(self._next_seed, self._next_seed + SKIPPED_SEEDS_MAX):
             last_run_is_barred = False
-            for run in self._due_runs(seed):
+            for run in self._due_runs(space, seed):
                 last_run_is_barred = not self._startup_faults.allow(run.spec)
                 if not last_run_is_barred and self._ends_in_time(run.spec):
-                    planned = self._planned(self._with_final_settings(run.recipe, run.spec, room_s))
+                    planned = self._planned(self._with_final_settings(run, room_s, detour))
                     self._record_begun(planned)
                     return planned
             # Many seeds are tried to avoid a barred fault, but only a few to find a run that ends in time.
@@ -226,6 +241,7 @@ class RealScheduler(Scheduler):
         self._runs_by_workload[spec.workload, saturates(spec)] += 1
         state.workloads[run.recipe].append(spec.workload)
         state.variants.update(spec.disturbances(), first_pass.aimed_variants(self.space, spec))
+        self._spent_s_by_run[run.number] = state.spent_s
         state.spent_s[run.recipe] += self.expected_s(spec)
         if saturates(spec):  # Its main phase takes the CPU time of all other clusters too.
             other_clusters = self._clusters - 1
@@ -239,8 +255,9 @@ class RealScheduler(Scheduler):
         self._next_seed = spec.seed + 1
         self._startup_faults.begin(run)
 
-    def _with_final_settings(self, recipe: str, spec: RunSpec, room_s: float) -> Generated:
-        """Choose a new run's keys and maintenance, and give it the time that the system needs."""
+    def _with_final_settings(self, run: Generated, room_s: float, detour: Detour = NO_DETOUR) -> Generated:
+        """Choose a new run's settings, keys and maintenance, and give it the time that the system needs."""
+        recipe, spec = run.recipe, self._listed_values.added_to(run.spec, detour)
         earlier_runs = self._runs_by_workload[spec.workload, saturates(spec)]
         spec = load.contended(spec, self._seed, earlier_runs)
         spec = guest_runs.paced(self.space, spec)
@@ -253,7 +270,11 @@ class RealScheduler(Scheduler):
             spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})
         must_stay_brief = recipe in (load.LOAD, first_pass.RECIPE)
         within_s = 0.0 if must_stay_brief else room_s
-        return Generated(recipe, self._long_enough(spec, within_s))
+        spec = self._long_enough(spec, within_s)
+        steered = detour.applied(self.space, spec)
+        if steered:
+            self._left_out.update(detour.reasons)
+        return Generated(recipe, steered or spec)
 
     def _remaining_trials(self, search_s: float) -> Batch:
         """Return the job that tries the pending workloads, which are then no longer pending."""
@@ -313,7 +334,8 @@ class RealScheduler(Scheduler):
     def run_ended(self, job: Job, entry: Entry) -> bool:
         self._first_pass.end(entry, self._undecided.must_repeat)
         if entry.use and not saturates(job.spec):  # A saturating run was charged in full when it began.
-            self._state.spent_s[job.planned.recipe] += self.admission.displaced_s(self.space.base, entry.use)
+            spent_s = self._spent_s_by_run.pop(entry.number, self._state.spent_s)
+            spent_s[job.planned.recipe] += self.admission.displaced_s(self.space.base, entry.use)
         effective_variants = [variant for variant, faults in entry.shapes.items() if faults.effective]
         aimed = first_pass.aimed_variants(self.space, job.spec)
         effective_aimed = [name for name, variant in aimed.items() if variant in effective_variants]
@@ -321,6 +343,11 @@ class RealScheduler(Scheduler):
             planned=[*job.spec.disturbances(), *aimed], effective=[*effective_variants, *effective_aimed]
         )
         return super().run_ended(job, entry)
+
+    def _observe(self, job: Job, entry: Entry) -> None:
+        has_maintenance = any(map(is_maintenance, entry.nemesis))
+        operations = operations_in(Path(job.folder)) if has_maintenance else set()
+        self._steering.observe(self.space, job.spec, entry.failures, operations)
 
     def _learn_expiry(self, job: Job) -> None:
         """Note how long a run's locks and leases lasted. If the run was too short for them, a longer one follows."""
@@ -368,5 +395,9 @@ class RealScheduler(Scheduler):
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
         space = replace(self.space, workloads=[*self.space.workloads, *self._untried_workloads])
         coverage = tried(space, runs, self.short, self._startup_faults.dropped)
+        if untried := self._listed_values.untried():
+            note = Limitation(Kind.UNREACHED, f"settings: {', '.join(untried)}", names=tuple(untried))
+            coverage.limitations.append(note)
+            coverage.unreached.append(note.text)
         coverage.points = sweeps.coverage(space, self.directory)
         return coverage

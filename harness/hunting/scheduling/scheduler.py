@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 import time
 from abc import ABC, abstractmethod
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -34,11 +34,13 @@ from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.preparation_failure_retries import GROUP, Retries, is_only_late
+from harness.hunting.search_space.steering import NO_DETOUR, USUAL_ONE_IN, Detour, Steering
 from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
 from harness.running.verdict import unused_versions
+from splitbrain_io.english import count, listing
 
 GRACE_SHARE = 0.02
 """Runs on real clusters are cut off when the hunt is overdue by this share of its time."""
@@ -75,9 +77,13 @@ class Goal(msgspec.Struct, frozen=True):
     """If this is set, short runs are directed at the code that has changed since this version."""
     may_saturate: Callable[[], bool] = lambda: True
     """This says whether a run on a real cluster may now take all the CPU time that it gets."""
+    usual_one_in: int = USUAL_ONE_IN
+    """One in this many runs does not steer around the hunt's frequent failures."""
 
 
 ANY_FAILURE = Goal()
+USUAL_IN_A_GATE = 2
+"""A gate steers fewer runs, because a change's failure may need the same faults as an old one."""
 
 
 class Scheduler(WorkSource, ABC):
@@ -135,6 +141,10 @@ class Scheduler(WorkSource, ABC):
         self._load = None if real is None else LoadAccount(has_containers=real.traits.has_containers)
         self._mandatory_runs: deque[Planned] = deque()
         """These runs are executed even if the hunt has reached a limit."""
+        self._steering = Steering()
+        """This sees the long runs. Each series of short runs has its own."""
+        self._left_out: Counter[tuple[str, str]] = Counter()
+        """This counts the runs that have left out each of a detour's ``reasons``."""
 
     @property
     def runs(self) -> int:
@@ -198,7 +208,36 @@ class Scheduler(WorkSource, ABC):
 
     def start(self, directory: Path) -> None:
         self.directory = directory
+        self._steering = self._new_steering()
         self._queue_retries(self._prepared.space.observed_failures)
+
+    def _new_steering(self) -> Steering:
+        system = self.failures.system_of(self.space.base)
+        accepted = {
+            record.key: None if record.needs is None else {name for types in record.needs for name in types}
+            for record in self.failures.known.records.values()
+            if record.state == "accepted" and record.system == system
+        }
+        return Steering(accepted, self._goal.usual_one_in)
+
+    def _detour(self) -> Detour:
+        """Return what the next long run leaves out."""
+        return NO_DETOUR if self._steering.is_usual(self._long_begun) else self._steering.detour(self.space)
+
+    def _observe(self, job: Job, entry: Entry) -> None:
+        """Show a long run to the steering."""
+        self._steering.observe(self.space, job.spec, entry.failures)
+
+    def _less_tested(self) -> Iterator[Limitation]:
+        """Yield what each failure has kept most runs from testing. Guesses that were soon given up are omitted."""
+        failures = {seen.failure.key: seen.failure for seen in self.failures.sightings.by_id.values()}
+        for key, failure in failures.items():
+            runs = {trigger: number for (of, trigger), number in self._left_out.most_common() if of == key}
+            most = max(runs.values(), default=0)
+            if names := [trigger for trigger, number in runs.items() if 2 * number > most]:
+                subject = f"{count(most, 'run')} left out {listing(names, len(names))}"
+                subject += f" to get past failure {failure.id}"
+                yield Limitation(Kind.UNTRIED, subject, extent=f" ({failure.title})", names=tuple(names))
 
     def _queue_retries(self, failures: Iterable[ObservedFailure]) -> None:
         """Queue retries of failures that were observed outside the hunt's runs, and tell the user."""
@@ -213,6 +252,8 @@ class Scheduler(WorkSource, ABC):
         if is_long_run:
             self.long_ended += 1
             self._long_s += entry.elapsed_s
+            if entry.verdict != "unknown":
+                self._observe(job, entry)
             if not all(failure.is_accepted for failure in entry.failures):
                 self.has_failed = True
         return True
@@ -296,6 +337,7 @@ class Scheduler(WorkSource, ABC):
         stopped_at_failure = self._bounds.first and any(run.standing == "invalid" for run in runs)
         if not stopped_at_failure:
             tried.limitations = [*self._undone(runs), *tried.limitations]
+        tried.limitations += self._less_tested()
         if self.is_interrupted:
             tried.limitations.insert(0, INTERRUPTED)
         if self._load is not None:

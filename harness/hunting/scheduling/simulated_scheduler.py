@@ -21,9 +21,10 @@ from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.long_runs import long_run
 from harness.hunting.recipes.rare_behaviours import Corpus
-from harness.hunting.recipes.recipe import Generated
+from harness.hunting.recipes.recipe import Generated, on_detour
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
 from harness.hunting.search_space.space import tried
+from harness.hunting.search_space.steering import NO_DETOUR
 from harness.hunting.simulating import code_coverage, execute_short_runs
 from harness.limitations import Kind, Limitation
 from nemeses.aiming import aim
@@ -79,7 +80,7 @@ class SimulatedScheduler(Scheduler):
         self._short_max = self._short_runs_allowed()
         self._short_begun = 0
         """This many short runs belong to the series that have begun."""
-        self._waiting_series: deque[tuple[range, Corpus | None]] = deque()
+        self._waiting_series: deque[tuple[range, Corpus]] = deque()
         """These series wait for a worker. Each is given by its remaining seeds and its corpus."""
         self._seeds_after_batch: dict[str, range] = {}
         """This maps the name of each batch in progress to the seeds that remain in its series."""
@@ -138,11 +139,19 @@ class SimulatedScheduler(Scheduler):
         if self._postponed and has_batch_ended:
             return self._postponed.pop()
         if self._long_is_due():
-            seed = self._seed + self._long_begun
-            return self._planned(long_run(self.space, seed))
+            return self._next_long_run()
         if self._has_short_runs_left():
             return self._next_batch(search_s)
         return None
+
+    def _next_long_run(self) -> Planned:
+        """A stated number of long runs takes no detour, which would depend on how many of them run at once."""
+        run = long_run(self.space, self._seed + self._long_begun)
+        detour = self._detour() if self._bounds.runs is None else NO_DETOUR
+        steered = on_detour(self.space, detour, run, partial(long_run, self.space))
+        if steered:
+            self._left_out.update(detour.reasons)
+        return self._planned(steered or run)
 
     def _has_short_runs_left(self) -> bool:
         if self._waiting_series or self._short_max is None:
@@ -169,7 +178,7 @@ class SimulatedScheduler(Scheduler):
         if self._waiting_series:
             seeds, corpus = self._waiting_series.popleft()
         else:
-            seeds, corpus = self._new_series(), None
+            seeds, corpus = self._new_series(), Corpus(self._new_steering())
         name = f"{SHORT} runs from seed {seeds[0]}"
         self._seeds_after_batch[name] = seeds[self._batch_runs :]
         self._batches += 1
@@ -211,6 +220,7 @@ class SimulatedScheduler(Scheduler):
         self._short_s += result.elapsed_s
         self._measured += result.measured
         self._differing_seeds |= result.differing
+        self._left_out += result.left_out
         for name, arcs in result.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
         for run, failures in result.failed:

@@ -1,15 +1,55 @@
-"""Tells which of a protocol's settings a run varies."""
+"""Tells which of a protocol's settings a run varies, and chooses among the values that a client file lists."""
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import cache
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
+from harness.diagnosis.fault_types import setting_in_words
 from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.search_space.steering import Detour
+from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from nodes.description import System
+
+
+class ListedValues:
+    """Gives each run the least tried values, and pairs of values, of the settings that the user has not fixed."""
+
+    def __init__(self, space: SearchSpace) -> None:
+        fixed = space.base.options.get("config", {})
+        self._listed = {
+            name: values for name, values in space.system.setting_values.items() if name not in fixed
+        }
+        self._runs: Counter[tuple[str, str]] = Counter()
+        """This counts the runs with each pair of values. A value is also paired with itself."""
+
+    def added_to(self, spec: RunSpec, detour: Detour) -> RunSpec:
+        """Count a new run, and return it with its values. It states only those that are not the first."""
+        draws, config = Streams(spec.seed).stream("listed values"), {}
+        chosen: list[str] = []
+        for name, values in self._listed.items():
+            by_words = {setting_in_words(name, value): value for value in values}
+            allowed = draws.shuffle(list(filter(detour.allows_setting, by_words)) or list(by_words))
+            least_tried = min(allowed, key=lambda new: sum(self._runs[new, old] for old in (new, *chosen)))
+            chosen.append(least_tried)
+            self._runs.update((least_tried, other) for other in chosen)
+            if least_tried != next(iter(by_words)):
+                config[name] = by_words[least_tried]
+        return with_settings(spec, config)
+
+    def untried(self) -> list[str]:
+        listed = (setting_in_words(name, value) for name, values in self._listed.items() for value in values)
+        return [setting for setting in listed if not self._runs[setting, setting]]
+
+
+def with_settings(spec: RunSpec, settings: dict[str, Any]) -> RunSpec:
+    config = spec.options.get("config", {}) | settings
+    return replace(spec, options=spec.options | {"config": config}) if settings else spec
 
 
 def default_settings(system: System) -> dict[str, Any]:

@@ -21,11 +21,12 @@ from harness.executing.planned_run import Limits
 from harness.executing.time_and_memory_limits import SpentError, within
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.rare_behaviours import Corpus
-from harness.hunting.recipes.recipe import Draft, Generated, generate
+from harness.hunting.recipes.recipe import Draft, Generated, generate, on_detour
 from harness.hunting.recipes.simulated.directed_runs import is_compared
 from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import message_types, usual_short_run
 from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.search_space.steering import NO_DETOUR
 from harness.hunting.search_space.varied_settings import varied_settings
 from harness.hunting.simulating import code_coverage
 from harness.hunting.simulating.run_features import FeatureCollector
@@ -56,6 +57,8 @@ class Made(msgspec.Struct):
     """the number of runs that ``arcs`` comes from"""
     differing: set[int] = set()
     """the seeds of the runs in which the base version would have acted differently"""
+    left_out: Counter[tuple[str, str]] = msgspec.field(default_factory=Counter)
+    """how many runs have left out each of a detour's ``reasons``"""
 
 
 def batch(
@@ -81,9 +84,20 @@ def batch(
     made = Made(ShortRuns(), corpus or Corpus())
     began, started = time.process_time(), time.monotonic()
     files = code_coverage.sources(space) if measure else {}
+    steering = made.corpus.steering
+    detour = steering.detour(space) if steering else NO_DETOUR
+
+    def of_seed(seed: int) -> Generated:
+        return _generated(space, made.corpus, seed)[1]
+
     with seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
-            _execute(Draft(space, Streams(seed), usual_short_run, made.corpus), made, base)
+            draft, run = _generated(space, made.corpus, seed)
+            # A branch must begin exactly as its parent did.
+            is_usual = steering is None or steering.is_usual(seed) or draft.origin is not None
+            steered = None if is_usual else on_detour(space, detour, run, of_seed)
+            made.left_out.update(detour.reasons if steered else ())
+            _execute(draft, steered or run, made, base)
             if (first and made.failed) or time.monotonic() - started > limit_s:
                 break
             if ABORTED in made.totals.unknowns:  # every further run may take as long
@@ -97,10 +111,15 @@ def batch(
     return made
 
 
-def _execute(draft: Draft, made: Made, base: str | None) -> None:
-    """Generate and execute one run, and add it to ``made``."""
+def _generated(space: SearchSpace, corpus: Corpus, seed: int) -> tuple[Draft, Generated]:
+    draft = Draft(space, Streams(seed), usual_short_run, corpus)
     run = generate(RECIPES, draft)
-    run.spec.faults = [fault for fault in run.spec.faults if draft.space.allows(fault)]
+    run.spec.faults = [fault for fault in run.spec.faults if space.allows(fault)]
+    return draft, run
+
+
+def _execute(draft: Draft, run: Generated, made: Made, base: str | None) -> None:
+    """Execute one run, and add it to ``made``."""
     draws = draft.streams.stream("derive")
     try:
         collector = None
@@ -109,6 +128,8 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
             collector = FeatureCollector(run.spec, draft.origin or run.origin, base if compares else None)
         if failures := _explored(run.spec, made, draws, collector):
             made.failed.append((run, failures))
+        if made.corpus.steering:
+            made.corpus.steering.observe(draft.space, run.spec, failures)
     except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
         made.failed.append((run, []))
     add_counts(made.totals.recipes, {run.recipe: 1})

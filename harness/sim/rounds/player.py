@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -47,9 +47,15 @@ class Script:
 
 
 class Player:
-    """Takes one step or makes one delivery at each tick, until ``close``. ``taken`` repeats that as a ``Script``."""
+    """Takes one step or makes one delivery at each tick, until ``close``. ``taken`` repeats that as a ``Script``.
 
-    def __init__(self, parts: Parts, source: Callable[[ManualCluster], Source]) -> None:
+    The kinds of step in ``without`` count as impossible.
+    """
+
+    def __init__(
+        self, parts: Parts, source: Callable[[ManualCluster], Source], without: Container[str] = ()
+    ) -> None:
+        self._without = without
         self.cluster = ManualCluster(parts, self._wake)
         self.taken: list[Step] = []
         self._source = source(self.cluster)
@@ -170,7 +176,7 @@ class Player:
         """Take the first planned step. If it is impossible, leave no trace of it, and return False."""
         planned = self._source.planned
         step = planned.popleft()
-        while not self.cluster.perform(step):
+        while step.do in self._without or not self.cluster.perform(step):
             if not planned or planned[0].when != AT_ONCE:
                 return False
             step = replace(planned.popleft(), when=step.when)

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import suppress
+from pathlib import Path
 
 from msgspec.structs import replace
 
+from checkers.faults import faults
+from checkers.history import read
 from harness.hunting.recipes.real import sweeps
 from harness.hunting.search_space import load
 from harness.hunting.search_space.space import SearchSpace
@@ -42,3 +46,12 @@ class MaintenanceTurns:
         # A sweep of holds gives each point only a moment, in which the operations must reach it often.
         fault = f"{maintenance.NAME}:continuous" if kind == sweeps.HOLD_SWEEP else maintenance.NAME
         return replace(spec, nemesis=[*spec.nemesis, fault])
+
+
+def operations_in(run: Path) -> set[str]:
+    """Return the names of the maintenance operations that the stored run has tried."""
+    with suppress(OSError, ValueError):  # A run that ended with an error may have no history.
+        found = faults(list(read(run / "history.jsonl")))
+        evidence = [fault.evidence for fault in found if fault.family == maintenance.NAME]
+        return {name for outcomes in evidence for name in outcomes.get("operations", ())}
+    return set()
