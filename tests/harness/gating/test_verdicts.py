@@ -9,6 +9,7 @@ from harness.doctor.rows import Row, Status, conclusion
 from harness.gating.answers import Answer
 from harness.gating.costs.results import describe, ranked
 from harness.gating.real.asking import change_coverage
+from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.results import skipped
 from harness.gating.results.decision import TESTED, Section
@@ -16,8 +17,9 @@ from harness.gating.scope import scope_of
 from harness.gating.simulated.costs import paired_runs, performance
 from harness.gating.simulated.measuring.scenarios import Measurements
 from harness.gating.simulated.measuring.setups import CostSetup
+from harness.gating.unexecuted_statements import statements
 from harness.planning.spec import RunSpec
-from tests.harness.gating.projects import project
+from tests.harness.gating.projects import REFACTORED, project
 from tests.text import mentions
 
 __all__ = ["project"]  # fixtures
@@ -46,6 +48,18 @@ def test_without_measured_lines_a_change_is_tested_if_a_node_read_one_of_its_fil
         answer = change_coverage.answer(subject, tried, [], runs, required=False)
         words.append(Section("kv", TESTED, answer).word)
     assert words == ["not tested", "warning", "not checked"]
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(("other", "verdict"), [("server.js", "unknown"), (".gitignore", "valid")])
+def test_a_line_that_ran_does_not_excuse_code_that_was_not_measured(project, monkeypatch, other, verdict):
+    project.edit(REFACTORED)
+    Path(other).write_text("new")
+    [subject] = scope_of("main", [RunSpec(bin="sh", env="process")], None, Choices(), [], str).subjects
+    monkeypatch.setattr(subject.marks, "executed", lambda _: set(statements(subject.marks.edits)))
+    tried, runs = Mock(workloads={}, shapes={}, limitations=[]), [RealRun(subject.marked(subject.spec))]
+    assert change_coverage.answer(subject, tried, runs, Path(), required=True).verdict == verdict
+    assert change_coverage.answer(subject, tried, runs, Path(), required=False).verdict == "valid"
 
 
 def simulated(measurements):

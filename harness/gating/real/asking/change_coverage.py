@@ -100,6 +100,8 @@ def _answer_about_lines(subject: Subject, directory: Path, *, required: bool) ->
         answer.summary += f" That was not measured in {listing(list(subject.unmeasured), NAMES_MAX)}."
     if compiled.obstacles:
         _add_obstacle(answer, _main_obstacle(compiled), required=required)
+    elif required and subject.unmeasured:
+        _add_obstacle(answer, OTHER_CODE, required=required)
     return answer
 
 

@@ -34,7 +34,6 @@ from harness.gating.versions.edits import Edit, edits
 from harness.planning import compose_upgrades, versions
 from harness.planning.build_command import IMAGE_VARIABLE
 from harness.planning.project import build_in
-from harness.planning.project_root import PROJECT_FILE
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import declared_image, node_programs, sources
@@ -71,11 +70,7 @@ class TwoVersions:
         new_build = self._build(change_builder, "the change", self._files.new)
 
         test_files = self._names_in_repository(_named_test_files(spec))
-        changed_code = [
-            name
-            for name in self._files.changed
-            if name not in test_files and not UNIT_TEST.search(name) and Path(name).name != PROJECT_FILE
-        ]
+        changed_code = [name for name in self._files.expected_to_be_read if name not in test_files]
         python_edits = self._python_edits(changed_code)
         marks = Marks([edit for edits_of_file in python_edits.values() for edit in edits_of_file])
         marked_build = self._build_with_marks(change_builder, marks)
