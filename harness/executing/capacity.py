@@ -9,6 +9,7 @@ from statistics import fmean
 from typing import NamedTuple
 
 from harness.executing.planned_run import CLUSTERS_MAX
+from harness.planning.run_options import BUSY_PERCENT
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
@@ -42,7 +43,7 @@ UNMEASURED_CORES = 0.25
 RECENT_USES = 48
 SIMILAR_USES = 4
 """The need of a run is estimated from this many recent runs of its system: those with the nearest request rates."""
-RATES = (20.0, 2000.0)
+RATES = (40.0, 2000.0)
 """Outside this range, the request rate makes little difference to the CPU time that a run needs."""
 WINDOW_S = 5.0
 """The idle time of the CPUs is averaged over this long."""
@@ -77,8 +78,8 @@ def is_observable(spec: RunSpec) -> bool:
 
 
 def saturates(spec: RunSpec) -> bool:
-    """Return whether a run takes all the CPU time that it gets."""
-    return spec.rate >= UNLIMITED_RATE
+    """Return whether a run takes all the CPU time that it gets. One whose clients rest does not."""
+    return spec.rate >= UNLIMITED_RATE and BUSY_PERCENT.of(spec) == BUSY_PERCENT.default
 
 
 class _Sample(NamedTuple):
@@ -205,4 +206,4 @@ class Capacity:
 def _size(spec: RunSpec) -> float:
     """Return a number to which the CPU load of one system's runs is roughly proportional."""
     lowest, highest = RATES
-    return math.sqrt(spec.nodes * min(highest, max(lowest, spec.rate)))
+    return math.sqrt(spec.nodes * min(highest, max(lowest, spec.rate))) * BUSY_PERCENT.of(spec) / 100

@@ -159,6 +159,10 @@ RETRIES = Option("retries", BOOLEAN, default=True)
 """Whether clients retry a request on another node."""
 BURST = Option("burst", _count(1, REQUESTS_MAX, "requests"), 1)
 """The number of requests that clients send at once."""
+BUSY_PERCENT = Option("busy_percent", _count(20, 100, "percent"), 100, REAL_CLUSTERS)
+"""The share of the time in which clients keep the system busy. Below 100, they send for 0.1 seconds at a time, and
+rest in between.
+"""
 SHORT = Option("short", BOOLEAN, default=False, scope=SIMULATION)
 """Whether this is a short run, like most of those that a hunt makes."""
 BATCH_US = Option("batch_us", _count(0, BATCH_US_MAX, "microseconds"), 0, SIMULATION)

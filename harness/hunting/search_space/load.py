@@ -12,9 +12,10 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from checkers.registry import describe
-from harness.executing.capacity import UNLIMITED_RATE
+from harness.executing.capacity import UNLIMITED_RATE, Machine, is_observable, most_clusters
 from harness.hunting.search_space.space import LIVE_NODES, SearchSpace
 from harness.planning.random_streams import Streams
+from harness.planning.run_options import BUSY_PERCENT
 from harness.planning.spec import RunSpec
 from workloads import drivers
 from workloads import registry as workloads
@@ -31,6 +32,9 @@ FIRST_S, LATER_S = 4.0, 12.0
 PATIENCE_S = 5.0
 """A saturated system is slow, which is no failure. Clients wait this long, and liveness rules allow for as much."""
 QUIET_S = 0.5
+STEADY_CORES = 6
+"""A load run keeps about two CPUs busy. On fewer CPUs than these, it rests, and so leaves most of them to others."""
+BUSY_PERCENT_MIN = 33
 CONTENTION: Mapping[str, Sequence[int]] = {
     "key_count": (2, 4, 8, 16, 32),
     "keys": (1, 2, 4, 8, 16),
@@ -65,6 +69,21 @@ def load_run(space: SearchSpace, seed: int, workload: str, seconds: float) -> Ru
         recovery_s=max(PATIENCE_S, base.recovery_s or 0.0),
     )
     return heavy(space, spec, UNLIMITED_RATE)
+
+
+def sized_to_machine(space: SearchSpace, spec: RunSpec) -> RunSpec:
+    """Return a load run with rests, if it would otherwise starve the clusters beside it.
+
+    Between its rests, it has as many requests at once as ever, whereas at a lower rate hardly any would overlap.
+    A race is found in proportion to the requests, so the run is lengthened by its rests.
+    """
+    runs_alone = most_clusters(spec, space.system) == 1 or not is_observable(spec)
+    cores = Machine.cores()
+    if runs_alone or cores >= STEADY_CORES:
+        return spec
+    fitting_percent = max(BUSY_PERCENT_MIN, int(100 * cores / STEADY_CORES))
+    spec = replace(spec, options={BUSY_PERCENT.name: fitting_percent, **spec.options})
+    return space.unless_stated(spec, time_limit=round(spec.time_limit * 100 / BUSY_PERCENT.of(spec)))
 
 
 def heavy(space: SearchSpace, spec: RunSpec, rate: float = HEAVY_RATE) -> RunSpec:

@@ -21,7 +21,7 @@ from checkers.liveness.streaks import only_reads
 from checkers.runs.stats import ANSWERS, refused
 from harness.errors import UsageError, one_line
 from harness.planning.environment import Cluster
-from harness.planning.run_options import BURST
+from harness.planning.run_options import BURST, BUSY_PERCENT
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.planning.timeouts import SET_UP_S, agree_s, agreement_waits, final_reads_ns
@@ -31,7 +31,7 @@ from harness.systems.port import CRASH, TXN_CONFLICT, UNANSWERED, UNAVAILABLE, U
 from workloads import crowded_keys
 from workloads.generators import PENDING, Context, Emission, Gen, map_ops, on_threads, script, stagger
 from workloads.generators.base import mark
-from workloads.generators.bursts import bursts
+from workloads.generators.bursts import bursts, intermittent
 from workloads.generators.timing import spacing
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
@@ -41,8 +41,11 @@ TRANSIENT = (UNAVAILABLE, TXN_CONFLICT)
 """A setup request is retried after these rejections, and whenever its outcome is unknown."""
 FINAL_CLIENTS_OF_QUORUM_READS = 2
 """If each request goes to every node, a short run makes its final reads with this many clients in all."""
-FINAL_CLIENTS_PER_NODE = 4
-"""On a real cluster, only so many clients make the final reads, because each of them reads every key."""
+FINAL_CLIENTS_PER_NODE = 2
+"""On a real cluster, only so many clients make the final reads, because each of them reads every key.
+
+One stays at its node, and the other may follow the leader.
+"""
 
 
 class IdleTimeout(msgspec.Struct, frozen=True):
@@ -244,7 +247,7 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
         return bursts(burst, burst * gap_ns, gen)
     if spec.simulated or spec.drivers:
         return stagger(gap_ns, gen)
-    return Paced(gap_ns, gen)
+    return _with_rests(subject, runtime, Paced(gap_ns, gen))
 
 
 def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen:
@@ -255,7 +258,12 @@ def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen
         )
     assert subject.workload.final is not None
     gen: Gen = _on_final_clients(away, subject, subject.workload.final(subject.workload_options))
-    return IdleTimeout(final_reads_ns(subject), runtime.now(), gen)
+    return IdleTimeout(final_reads_ns(subject), runtime.now(), _with_rests(subject, runtime, gen))
+
+
+def _with_rests(subject: Subject, runtime: Runtime, gen: Gen) -> Gen:
+    spec = subject.spec
+    return gen if spec.simulated else intermittent(BUSY_PERCENT.of(spec), runtime.now(), gen)
 
 
 def _on_final_clients(away: Collection[str], subject: Subject, gen: Gen) -> Gen:

@@ -3,8 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.search_space.load import CONTENTION, HEAVY_RATE, UNLIMITED_RATE, contended
+from harness.executing.capacity import Machine, saturates
+from harness.hunting.search_space.load import (
+    CONTENTION,
+    FIRST_S,
+    HEAVY_RATE,
+    LATER_S,
+    UNLIMITED_RATE,
+    contended,
+)
 from harness.planning.random_streams import Streams
+from harness.planning.run_options import BUSY_PERCENT
 from tests.harness.campaigns.fakes import install, side_by_side
 from tests.harness.hunting.scripted_hunts import BASE, SPACE, client, hunted  # noqa: F401
 from workloads.keys import Keys
@@ -65,3 +74,13 @@ def test_skew_favors_the_first_keys():
         return sum(keys.pick(stream) == 0 for _ in range(1000)) / 1000
 
     assert share_of_first(3) > 2 * share_of_first(0)
+
+
+@pytest.mark.parametrize(("cores", "busy_percent"), [(1, 33), (3, 50), (8, 100)])
+def test_later_load_runs_rest_on_a_small_machine_and_last_longer(runs, monkeypatch, cores, busy_percent):
+    monkeypatch.setattr(Machine, "cores", staticmethod(lambda: cores))
+    first, *later = (spec for spec in runs("--runs", "16") if not spec.disturbances())
+    assert saturates(first)
+    assert {BUSY_PERCENT.of(spec) for spec in later} == {busy_percent}
+    assert {saturates(spec) for spec in later} == {busy_percent == 100}
+    assert {round(spec.time_limit * busy_percent / 100) for spec in later} <= {FIRST_S, LATER_S}

@@ -181,7 +181,8 @@ def test_a_run_that_was_too_short_for_its_leases_is_followed_by_a_longer_one(
     space = SearchSpace(msgspec.structs.replace(BASE, time_limit=7), ["register", "g-set", "lease"], FAULTS)
     assert hunted(call, monkeypatch, "--runs", "20", "--clusters", "1", *flags, space=space)[0] == 0
     assert max(spec.time_limit for spec in made if spec.workload == "lease") == longest
-    assert max(spec.time_limit for spec in made if spec.workload != "lease") <= min(25, longest)
+    others = [spec for spec in made if spec.workload != "lease" and "busy_percent" not in spec.options]
+    assert max(spec.time_limit for spec in others) <= min(25, longest)
     assert all(spec.time_limit <= 25 for spec in made if spec.faults), "the first pass stays brief"
 
 

@@ -22,6 +22,7 @@ VALUES = {
     "latency": {"mean_us": 500},
     "retries": False,
     "burst": 2,
+    "busy_percent": 50,
     "disk": {"min_us": 100, "max_us": 200},
     "short": True,
     "batch_us": 100,
@@ -54,7 +55,8 @@ VALUES = {
 """a valid value of each option"""
 EVERYWHERE = {"workload", "config", "checker", "latency", "retries", "burst", "value_bytes"}
 SIMULATED = {"disk", "short", "batch_us", "malformed", "wake", "link_bytes_s", "node_config", "unusual_data"}
-THIRD_PARTY = {"init_timeout_s", "agree_s", "reply_pattern"}
+REAL = {"init_timeout_s", "reply_pattern", "busy_percent"}
+THIRD_PARTY = {*REAL, "agree_s"}
 BRIEF = ("--nodes", "1", "--time-limit", "0.3", "--rate", "30", "--seed", "1")
 
 
@@ -74,8 +76,8 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
     ("fields", "used"),
     [
         ({}, SIMULATED),
-        ({"env": "process"}, {"init_timeout_s", "reply_pattern"}),
-        ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
+        ({"env": "process"}, REAL),
+        ({"env": "docker"}, {*REAL, "base_image", "links", "link_faults"}),
         (
             {"env": "process", "system": "redis"},
             {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "trace_writes", "breakpoints"},

@@ -81,20 +81,26 @@ def _workloads_without_load_run(draft: Draft) -> list[str]:
 
 
 def _load_share_ppm(draft: Draft) -> int:
-    if isolating(draft.space.workloads):
-        return 400_000
-    return 300_000 if _workloads_without_load_run(draft) else 100_000
+    return 250_000 if isolating(draft.space.workloads) or _workloads_without_load_run(draft) else 100_000
 
 
 def _load_run(draft: Draft, _: Stream) -> RunSpec:
-    """Return the next load run. Each workload gets a brief one, and the best workloads also get longer ones."""
+    """Return the next load run. The first may take the whole machine, because it opens the hunt.
+
+    A later one could do so only by starving the other clusters, or by waiting until they have all ended.
+    """
+    spec = load.load_run(draft.space, draft.streams.seed, *_next_load(draft))
+    return load.sized_to_machine(draft.space, spec) if draft.hunt.runs[load.LOAD] else spec
+
+
+def _next_load(draft: Draft) -> tuple[str, float]:
+    """Return a workload and its seconds of load. Each gets a brief run, and the best ones also get longer runs."""
     space = draft.space
-    seed = draft.streams.seed
     transactional = isolating(space.workloads)
     awaiting_first_run = _workloads_without_load_run(draft)
     is_turn_of_isolation = bool(transactional) and draft.hunt.runs[load.LOAD] % ISOLATION_ONE_IN == 0
     if awaiting_first_run and not is_turn_of_isolation:
-        return load.load_run(space, seed, awaiting_first_run[0], load.FIRST_S)
+        return awaiting_first_run[0], load.FIRST_S
 
     if transactional:
         weights = Counter(transactional)
@@ -103,7 +109,7 @@ def _load_run(draft: Draft, _: Stream) -> RunSpec:
         weights = Counter(favored(space))
     earlier_workloads = draft.hunt.workloads[load.LOAD]
     furthest_behind = min(weights, key=lambda name: earlier_workloads.count(name) / weights[name])
-    return load.load_run(space, seed, furthest_behind, load.LATER_S)
+    return furthest_behind, load.LATER_S
 
 
 def _first_pass_is_waiting(draft: Draft) -> bool:
