@@ -25,6 +25,7 @@ from checkers.history import Op
 from checkers.liveness.streaks import only_reads
 from checkers.runs.stats import refused
 from harness.errors import UsageError
+from harness.live.cluster import LiveCluster
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
@@ -76,6 +77,8 @@ class Recovery(msgspec.Struct):
     """how long nine in ten successful requests took at most, before the first fault"""
     error: str = ""
     """why a node could not be brought back after a fault"""
+    crash: str = ""
+    """how the first node ended that exited by itself"""
     faults: list[Fault] = []
     """the faults that were injected, with their times since the trial began"""
     history: list[Op] = []
@@ -86,7 +89,7 @@ class Recovery(msgspec.Struct):
     has_fixed_primary: bool = False
 
     @property
-    def has_failed(self) -> bool:
+    def has_stayed_down(self) -> bool:
         """Whether the cluster did not come back from the last of ``faults``."""
         return bool(self.faults and (self.stalled_s or self.error))
 
@@ -110,6 +113,18 @@ def writers_in(history: Iterable[Op], reads: frozenset[str], leader: str | None)
 def is_indispensable(system: SystemUnderTest, node: str) -> bool:
     """Return whether a node is a group of its own, which may not fail."""
     return any(group.nodes == (node,) and not group.may_fail for group in system.groups)
+
+
+def crash_in(cluster: Cluster, system: SystemUnderTest) -> str:
+    """Describe a node that is down because it exited by itself; "" if none is. Services may be jobs, which end."""
+    if system.has_services or not isinstance(cluster, LiveCluster):
+        return ""
+    return next((f"{node} {why}" for node in cluster.nodes if (why := cluster.exit_reason(node))), "")
+
+
+def may_exit(system: SystemUnderTest) -> bool:
+    """Return whether a run might excuse a node's exit."""
+    return system.is_supervised or system.promises.panics_by_design
 
 
 class _Service:
@@ -197,6 +212,7 @@ class FailoverTrial:
             found.request_s = latencies[len(latencies) * 9 // 10] / SECOND
             found.writers = writers_in(self._service.history, planned.workload.reads, cluster.leader())
             for fault in planned.schedule.faults:
+                found.crash = found.crash or crash_in(cluster, planned.sut)  # A fault may restart that node.
                 if found.stalled_s or self._left_s(cluster) <= 2 * (found.restart_s or 0.0):
                     break
                 if fault.target == "all":
@@ -208,6 +224,7 @@ class FailoverTrial:
             raise
         finally:
             self._over = True
+            found.crash = found.crash or crash_in(cluster, planned.sut)
 
     @asynccontextmanager
     async def _applied(self, fault: Fault, cluster: Cluster, repeated: Fault) -> AsyncIterator[None]:
@@ -268,9 +285,15 @@ class FailoverTrial:
         found = self.found
         usual_s = LIMIT_S if found.led else UNLED_RESTART_S
         limit_s = min(usual_s, self._left_s(cluster))
-        took_s = await _took_s(cluster, partial(self._service.serves, since), limit_s)
+        system, serves = self._planned.sut, partial(self._service.serves, since)
+
+        def is_dead() -> bool:
+            has_crashed = crash_in(cluster, system) and not system.is_supervised
+            return bool(has_crashed) and not any(map(cluster.up, cluster.nodes))
+
+        await _took_s(cluster, lambda: serves() or is_dead(), limit_s)
         outage_s = (cluster.now() - since) / SECOND
-        if took_s is None:
+        if not serves():
             found.restart_s, found.stalled_s = None, outage_s
             found.hurried |= limit_s < usual_s
         elif restarted:

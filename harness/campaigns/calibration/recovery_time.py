@@ -15,7 +15,7 @@ import msgspec
 
 from checkers.result import Result, merge
 from harness.campaigns.calibration import failover_trial
-from harness.campaigns.calibration.failover_trial import FailoverTrial, Recovery
+from harness.campaigns.calibration.failover_trial import FailoverTrial, Recovery, may_exit
 from harness.campaigns.calibration.observed_failures import ObservedFailure, last_logs
 from harness.diagnosis.run_summary import why
 from harness.errors import HarnessError, UsageError, one_line
@@ -25,6 +25,7 @@ from harness.planning.guest import natively
 from harness.planning.plan import Plan, looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from harness.planning.system_under_test import SystemUnderTest
 from harness.running.verdict.storm_results import has_hung
 from nemeses.fault import Fault
 lazy from harness.running import run as running
@@ -145,10 +146,10 @@ def measure(subject: Subject, until: float = math.inf) -> Recovery:
 def planned_s(found: Recovery) -> float | None:
     """Return the recovery time to plan with: the longest that was measured. None if nothing was.
 
-    The wait for a cluster that never served again is no measurement.
+    The wait for a cluster that never served again is no measurement, and if a node crashed, no sign of slowness.
     """
     seen = [seconds for seconds in (found.failover_s, found.restart_s) if seconds is not None]
-    if found.stalled_s:
+    if found.stalled_s and not (found.crash and seen):
         seen.append(NO_FAILOVER_S)
     if found.led and found.waited_s:
         seen += [NO_FAILOVER_S, min(found.waited_s, HURRIED_S_MAX) if found.hurried else 0.0]
@@ -160,6 +161,8 @@ def in_words(found: Recovery) -> list[str]:
     times = (("failover", found.failover_s if found.led else None), ("restart", found.restart_s))
     seen = ", ".join(f"{name} {seconds:.1f} s" for name, seconds in times if seconds is not None)
     lines = [f"recovery time: {seen}"] if seen and not found.stalled_s else []
+    if found.crash:  # It explains any wait, which a longer recovery time would not cure.
+        return [*lines, one_line(f"during calibration, {found.crash}")]
     if found.failover_s is not None and not found.led and not found.stalled_s:
         lines.append(
             f"with one node cut off or killed, another acknowledged a write within {found.failover_s:.1f} s. "
@@ -182,15 +185,15 @@ def in_words(found: Recovery) -> list[str]:
     return lines
 
 
-def observed_outage(spec: RunSpec, found: Recovery) -> ObservedFailure:
-    """Return the failure of a calibration of ``spec``. Its run repeats the calibration's faults."""
-    last = found.faults[-1]
-    name = f"{last.family}:{last.shape if isinstance(last.target, str) else last.target[0]}"
-    seen = found.error or f"the cluster acknowledged no write in {found.stalled_s:.0f} s"
-    checker = {
-        "allowance_s": round(max(RETRY_ALLOWANCE_S, RETRY_SHARE * found.stalled_s)),
-        **spec.options.get("checker", {}),
-    }
+def observed_failure(spec: RunSpec, found: Recovery, system: SystemUnderTest) -> ObservedFailure:
+    """Return the outage or the crash in a calibration of ``spec``. Its run repeats the calibration's faults."""
+    options, when = spec.options, "during calibration"
+    if found.has_stayed_down:
+        last = found.faults[-1]
+        when = f"after {last.family}:{last.shape if isinstance(last.target, str) else last.target[0]} {when}"
+        allowance_s = round(max(RETRY_ALLOWANCE_S, RETRY_SHARE * found.stalled_s))
+        options = options | {"checker": {"allowance_s": allowance_s, **options.get("checker", {})}}
+    seen = found.crash or found.error or f"the cluster acknowledged no write in {found.stalled_s:.0f} s"
     retry = msgspec.structs.replace(
         spec,
         nemesis=[],
@@ -198,12 +201,18 @@ def observed_outage(spec: RunSpec, found: Recovery) -> ObservedFailure:
         heal="all",
         rate=RATE,
         concurrency="3n",
-        time_limit=last.stop_ms / 1000 + CALM_MS / 1000,
+        time_limit=max((fault.stop_ms for fault in found.faults), default=0) / 1000 + CALM_MS / 1000,
         recovery_s=planned_s(msgspec.structs.replace(found, stalled_s=0.0)) or LEAST_S,
-        options={**spec.options, "checker": checker},
+        options=options,
     )
-    text = one_line(f"after {name} during calibration, {seen}")
-    return ObservedFailure(why=text, spec=retry, history=found.history, logs=found.logs, is_outage=True)
+    return ObservedFailure(
+        why=one_line(f"{when}, {seen}"),
+        spec=retry,
+        history=found.history,
+        logs=found.logs,
+        is_outage=found.has_stayed_down,
+        is_proof=bool(found.crash) and not may_exit(system),
+    )
 
 
 def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from checkers.history import Op
 from checkers.record import Record
 from checkers.result import UNREADABLE, Result, merge
-from harness.campaigns.calibration.failover_trial import writers_in
+from harness.campaigns.calibration.failover_trial import crash_in, may_exit, writers_in
 from harness.campaigns.calibration.observed_failures import ObservedFailure, last_logs
 from harness.diagnosis.run_summary import why
 from harness.diagnosis.severity import signatures, timing_signatures
@@ -126,11 +126,13 @@ def try_on_one_cluster(
             recorder = Recorder(None, unbuffered=False)
             files = _data_files(base, Path(folder))
             reason, results = await outcome(planned, cluster, recorder)
+            crash = crash_in(cluster, planned.sut)
             if not reason:
                 trials.wrote_files |= _data_files(base, Path(folder)) != files
-                if merge(results) == "invalid":
+                if merge(results) == "invalid" or crash:
+                    is_first = planned is plans[0]
                     failures.append(
-                        _observed_failure(base, workload, recorder.ops, results, is_first=planned is plans[0])
+                        _observed_failure(base, planned, recorder.ops, results, crash, is_first=is_first)
                     )
                     trials.observed_failures.append(failures[-1])
                 if never_served(recorder.ops):
@@ -142,11 +144,11 @@ def try_on_one_cluster(
                 trials.writers = writers_in(recorder.ops, planned.workload.reads, cluster.leader())
                 trials.pending.remove(workload)
                 trials.served.append(workload)
-                if finish is not None and await finish(planned, cluster):
+                if crash or (finish is not None and await finish(planned, cluster)):
                     return
                 continue
             if planned is plans[0]:
-                trials.left_out[trials.pending.pop(0)] = reason
+                trials.left_out[trials.pending.pop(0)] = crash or reason
             if not (trials.starts_slowly and all(map(cluster.up, cluster.nodes))):
                 return
             await asyncio.sleep(planned.spec.op_timeout)  # its last requests must not disturb the next
@@ -223,23 +225,22 @@ def trial_of(base: RunSpec, workload: str) -> RunSpec:
 
 
 def _observed_failure(
-    base: RunSpec, workload: str, history: list[Op], results: list[Result], *, is_first: bool
+    base: RunSpec, trial: Plan, history: list[Op], results: list[Result], crash: str, *, is_first: bool
 ) -> ObservedFailure:
-    """Return the failure for an invalid trial. Its run is the same, but has a new cluster and the usual deadlines."""
+    """Return a trial's anomaly or ``crash``. Its run is the same, but has a new cluster and the usual deadlines."""
+    workload = trial.spec.workload
     retry = replace(
         trial_of(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
     )
+    timing = timing_signatures(results)
+    is_slow = all(is_timing(signature, retry.eventually, timing) for signature in signatures(results))
     doubt = "" if is_first else " (on the data that earlier trials left)"
     return ObservedFailure(
-        why=one_line(f"in the trial of {workload} without faults{doubt}, {why(results, 'invalid')}"),
+        why=one_line(f"in the trial of {workload} without faults{doubt}, {crash or why(results, 'invalid')}"),
         spec=retry,
         history=history,
         results=results,
-        is_proof=is_first
-        and not all(
-            is_timing(signature, retry.eventually, timing_signatures(results))
-            for signature in signatures(results)
-        ),
+        is_proof=is_first and (not is_slow or (bool(crash) and not may_exit(trial.sut))),
         had_old_data=not is_first,
     )
 

@@ -18,7 +18,7 @@ from harness.campaigns.calibration.recovery_time import (
     NO_FAILOVER_S,
     in_words,
     measure,
-    observed_outage,
+    observed_failure,
     planned_s,
     recovery_s,
     simulated,
@@ -451,18 +451,19 @@ def calibrated(
 
     ``workload`` is that of the measurement, if it was not the first of ``space``.
     """
-    if found.has_failed:
+    if found.has_stayed_down or found.crash:
         spec = replace(_calibration(space), workload=workload or space.workloads[0])
-        space = with_failure(space, observed_outage(spec, found))
+        space = with_failure(space, observed_failure(spec, found, space.system))
     for line in in_words(found):
         say(line)
     found_s = planned_s(found)
     if found_s is None and space.system.recovery_s is None:
         found_s = NO_FAILOVER_S
         why = found.error or ("its time ran out" if found.request_s else "no write was acknowledged")
-        say(
-            f"the trial measured no recovery time ({why}); assuming {found_s:g} s (override with --recovery-s)"
-        )
+        if not found.crash:
+            say(
+                f"the trial measured no recovery time ({why}); assuming {found_s:g} s (override with --recovery-s)"
+            )
     fails_over = found.failover_s is not None and not found.waited_s
     return replace(
         with_writers(space, found.writers, fails_over=found.failover_s is not None),

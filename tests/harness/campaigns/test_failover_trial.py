@@ -10,10 +10,11 @@ import pytest
 
 from harness.campaigns.calibration import failover_trial
 from harness.campaigns.calibration.failover_trial import FailoverTrial, Recovery
-from harness.campaigns.calibration.recovery_time import in_words, planned_s
+from harness.campaigns.calibration.recovery_time import in_words, observed_failure, planned_s
 from harness.planning.environment import Cluster
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
 
 
 def measured(election_s: int, within_s: float = math.inf) -> Recovery:
@@ -66,3 +67,14 @@ def test_a_fault_is_not_held_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(failover_trial, "LIMIT_S", 10.0)
     found = measured(30)
     assert (found.failover_s, found.waited_s) == (None, 10.0)
+
+
+def test_a_crash_is_named_and_is_no_reason_for_a_longer_recovery_time() -> None:
+    crash = "n0 exited with status 1: KeyError: 7"
+    found = Recovery(failover_s=1.0, stalled_s=30.0, crash=crash, faults=failover_trial.faults({"kill"}))
+    [line] = in_words(found)
+    assert line.endswith(crash)
+    assert planned_s(found) == 1.0
+    failure = observed_failure(RunSpec(), found, under_test(RunSpec()))
+    assert failure.why.endswith(crash)
+    assert failure.is_proof
