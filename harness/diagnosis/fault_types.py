@@ -1,6 +1,7 @@
 """Names faults by what they do to a system, which is how the record of a failure says what it needs.
 
-A kill is a ``kill`` whether a schedule, a step of the simulator or a message has set it off.
+A kill is a ``kill`` whether a schedule, a step of the simulator or a message has set it off. A listed setting
+that differs from its first value counts as a fault too, which has the name ``mode=mvcc`` and begins with the run.
 """
 
 from __future__ import annotations
@@ -74,6 +75,8 @@ def alternatives_in_words(alternatives: Sequence[Sequence[str]]) -> str:
 
 
 def _plain_noun(name: str) -> str:
+    if is_setting(name):
+        return f"the setting {name}"
     family, _, variant = name.partition(":")
     words = f"{variant} {family}".strip()
     return f"{'an' if words.startswith(tuple('aeio')) else 'a'} {words} fault"
@@ -82,6 +85,17 @@ def _plain_noun(name: str) -> str:
 def setting_in_words(name: str, value: Any) -> str:
     """Name a setting with its value, as in ``mode=wal`` or ``sync=false``."""
     return f"{name}={value if isinstance(value, str) else json.dumps(value, default=repr)}"
+
+
+def is_setting(name: str) -> bool:
+    return "=" in name
+
+
+def changed_settings(listed: Mapping[str, Sequence[Any]], config: Mapping[str, Any]) -> list[str]:
+    """Name those of a run's settings that differ from the first of their ``listed`` values."""
+    first = {setting_in_words(name, values[0]) for name, values in listed.items()}
+    stated = (setting_in_words(name, value) for name, value in config.items() if name in listed)
+    return [setting for setting in stated if setting not in first]
 
 
 def type_of(family: str, shape: str, parameters: Mapping[str, Any]) -> str:

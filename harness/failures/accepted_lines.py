@@ -11,6 +11,7 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.diagnosis.fault_types import is_setting
 from harness.diagnosis.identity import Identity, title_of
 from harness.diagnosis.quoted_data import without_data
 from harness.failures.record import Record, failure_id
@@ -48,7 +49,8 @@ def is_line(record: Record) -> bool:
 def covers(line: Record, system: str, failure: Identity) -> bool:
     """Return whether a line names a failure. It says nothing of needs, so it covers no run without faults."""
     name = Path(program_of(system).partition(" with ")[0].partition(":")[0]).stem
-    return bool(failure.faults) and line.system == name and line.key.removeprefix(PREFIX) in names_of(failure)
+    has_fault = not all(map(is_setting, failure.faults))
+    return has_fault and line.system == name and line.key.removeprefix(PREFIX) in names_of(failure)
 
 
 def names_of(failure: Identity) -> list[str]:

@@ -21,7 +21,13 @@ from harness.failures.record import Example, Record, Reproducer, with_fewest_fau
 from harness.failures.repeating import Trial, Trials, attempt
 from harness.failures.sightings import reproducer_in
 from harness.failures.stronger_schedules import with_repeated_faults
-from harness.failures.varied_schedules import related_to, with_only, with_related, with_schedule
+from harness.failures.varied_schedules import (
+    related_to,
+    with_only,
+    with_related,
+    with_schedule,
+    without_settings,
+)
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.shrinking.search import shrink
@@ -131,7 +137,11 @@ class NeedsSearch:
         types = best.faults
         subsets = [(), *((one,) for one in types), *(tuple(t for t in types if t != one) for one in types)]
         self._note(f"it follows {listing(types)}; trying fewer faults")
-        specs = [with_only(best.spec, kept) for kept in dict.fromkeys(subsets) if len(kept) < len(types)]
+        specs = [
+            without_settings(with_only(best.spec, kept), set(types).difference(kept))
+            for kept in dict.fromkeys(subsets)
+            if len(kept) < len(types)
+        ]
         smaller = [one for one in self._shown_by(specs, is_one_enough=True) if len(one.faults) < len(types)]
         return min(smaller, key=lambda example: len(example.faults), default=None)
 

@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
-from harness.diagnosis.fault_types import CRASH_POINT, OF_STEPS, type_of
+from harness.diagnosis.fault_types import CRASH_POINT, OF_STEPS, setting_in_words, type_of
+from harness.failures.systems import config_of
 from harness.planning.plan import is_valid, make_plan
 from harness.planning.spec import RunSpec
 from nemeses import registry
@@ -37,9 +38,9 @@ CRASHES_AT_STEPS = ("crash-on-send", "crash-on-write")
 
 def with_schedule(spec: RunSpec) -> RunSpec:
     """Return a run that states the faults that it would draw."""
-    return (
-        replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults) if spec.nemesis else spec
-    )
+    if not spec.nemesis:
+        return spec
+    return replace(spec, nemesis=[], swarm=0, heal="all", faults=make_plan(spec).schedule.faults)
 
 
 def with_only(spec: RunSpec, kept: Collection[str]) -> RunSpec:
@@ -47,6 +48,14 @@ def with_only(spec: RunSpec, kept: Collection[str]) -> RunSpec:
     allowed = {"", *kept}
     faults = [fault for fault in spec.faults if _type(fault) in allowed]
     return replace(spec, faults=[_with_steps_of(fault, allowed) for fault in faults])
+
+
+def without_settings(spec: RunSpec, names: Collection[str]) -> RunSpec:
+    """Return a run in which the settings among ``names``, such as ``mode=mvcc``, have their first values."""
+    config = {
+        name: value for name, value in config_of(spec).items() if setting_in_words(name, value) not in names
+    }
+    return spec if config == config_of(spec) else replace(spec, options=spec.options | {"config": config})
 
 
 def _with_steps_of(fault: Fault, allowed: Collection[str]) -> Fault:

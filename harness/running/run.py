@@ -30,6 +30,7 @@ from checkers.record import Record
 from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
 from harness.diagnosis import leader_changes
+from harness.diagnosis.fault_types import changed_settings
 from harness.diagnosis.identity import Identity, stored_identities
 from harness.diagnosis.run_summary import convergence
 from harness.errors import EarlyEndError, HarnessError, HungClientError, UserCodeError
@@ -392,7 +393,8 @@ class Recording:
         return self._elections.changes()
 
     def failures(self, results: Sequence[Result]) -> list[Identity]:
-        return failures_of(results, self._recorder.ops, self._trace)
+        settings = changed_settings(self._planned.sut.setting_values, self._planned.config)
+        return failures_of(results, self._recorder.ops, self._trace, settings)
 
     def summary(self, results: Sequence[Result]) -> dict[str, Any]:
         """Return the run's statistics for campaigns and reports."""

@@ -13,7 +13,7 @@ import msgspec
 
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.extent import without_cases
-from harness.diagnosis.fault_types import OF_STEP_FAULTS, alternatives_in_words, types_in_words
+from harness.diagnosis.fault_types import OF_STEP_FAULTS, alternatives_in_words, is_setting, types_in_words
 from harness.diagnosis.faults import STEPPED
 from harness.diagnosis.findings import findings, of_secondary_failure
 from harness.diagnosis.headline import headline
@@ -105,6 +105,10 @@ def evidence(
                     f"another failed without that, after {types_in_words(faults)})"
                 )
                 return found._replace(needs=text, types=None)
+    if settings := list(
+        filter(is_setting, failure.faults if failure else ())
+    ):  # Shrinking does not vary them.
+        return found._replace(needs=f"{found.needs}; this run had {types_in_words(settings)}")
     return found
 
 
@@ -128,7 +132,8 @@ def _of_smallest(run: Path, failure: Identity) -> FailureEvidence:
 
     has_faults = any(fault.start is not None for fault in found.faults)
     # Earlier releases did not record which faults had begun.
-    faults = list(shown.faults) if shown and stored.summary.get("failures") else None
+    had_types = shown.faults if shown and stored.summary.get("failures") else None
+    faults = None if had_types is None else [name for name in had_types if not is_setting(name)]
     if not has_faults or faults == []:
         return FailureEvidence(sentence, types_in_words([]), smallest, [[]])
     replayed = None if secondary else _needed_in_replays(case, faults)

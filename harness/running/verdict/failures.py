@@ -12,14 +12,17 @@ from harness.diagnosis.identity import Identity, identities
 from harness.storage.trace_file import TraceFile
 
 
-def failures_of(results: Sequence[Result], history: Sequence[Op], trace: TraceFile) -> list[Identity]:
+def failures_of(
+    results: Sequence[Result], history: Sequence[Op], trace: TraceFile, settings: Sequence[str] = ()
+) -> list[Identity]:
+    """Return a run's failures. Its changed ``settings`` count among the faults of each."""
     if merge(results) != "invalid":
         return []
     faults = list(beginnings(history))
 
     def faults_before(anomalies: Sequence[Anomaly]) -> list[str]:
         shown_ns = min(_shown_ns(anomaly, history, trace) for anomaly in anomalies) if faults else 0
-        return [name for began_ns, name in faults if began_ns <= shown_ns]
+        return [*settings, *(name for began_ns, name in faults if began_ns <= shown_ns)]
 
     return identities(results, faults_before)
 

@@ -7,19 +7,21 @@ from msgspec.structs import replace
 
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
-from harness.diagnosis.fault_types import types_in
+from harness.diagnosis.fault_types import changed_settings, types_in
 from harness.diagnosis.identity import Identity
 from harness.failures import verifying
 from harness.failures.known import Known, shown_in
 from harness.failures.needs import NeedsSearch, split_off
 from harness.failures.record import Example, Record, Reproducer, failure_id
 from harness.failures.repeating import Trial, Trials
+from harness.failures.systems import config_of
 from harness.planning.spec import RunSpec
 from harness.running.verdict.failures import failures_of
 from harness.storage.trace_file import TraceFile
 from nemeses.fault import Fault
 
 LOST = "set-full:lost"
+LISTED = {"mode": ["wal", "mvcc"], "sync": [True, False]}
 SHAPES = {"partition": "isolated-node", "clock": "jump"}
 
 
@@ -40,7 +42,7 @@ class Scripted(Trials):
         return [self._one(spec) for spec in specs]
 
     def _one(self, spec):
-        types = types_in(spec.faults)
+        types = [*types_in(spec.faults), *changed_settings(LISTED, config_of(spec))]
         has_failed = self.fails(set(types), spec.seed)
         failures = self.known.identified("raft", [Identity(LOST, faults=tuple(types))] if has_failed else [])
         result = "shown" if shown_in(self.record, failures) else "unclear" if has_failed is None else "absent"
@@ -74,6 +76,15 @@ def test_the_needs_are_the_fewest_types_and_their_relatives(families, sets, need
     NeedsSearch(trials, spec).run()
     assert trials.record.needs == needs
     assert trials.record.reproducer.failed == pytest.approx(trials.record.reproducer.runs / one_in, abs=1)
+
+
+def test_a_failure_can_need_a_listed_setting():
+    spec = replace(run_with("clock", "kill"), options={"config": {"mode": "mvcc", "sync": False}})
+    trials = trials_of(spec, lambda types, _: {"clock", "mode=mvcc"} <= types)
+    NeedsSearch(trials, spec).run()
+    assert trials.record.needs == [["clock", "mode=mvcc"]]
+    assert trials.record.needs_in_words.endswith("the setting mode=mvcc")
+    assert not trials.record.can_follow(["clock", "sync=false"])
 
 
 def test_a_failure_that_does_not_recur_needs_all_that_its_run_had():
