@@ -167,6 +167,8 @@ def _say_result(result: HuntResult) -> None:
     else:
         say_lines(brief_lines(one for one in limitations if one.text not in outcome), "yellow")
         say(f"coverage: {display.coverage(tried)}")
+    if tried.all_hunts:
+        say(tried.all_hunts.summary)
     say_known(result.state)
     say_unexplained(result.state, result.directory)
     say_refused(result.state, "hunt")

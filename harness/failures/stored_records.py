@@ -70,8 +70,11 @@ def _upgraded(earlier: _Format1, directory: Path) -> Record:
 
 
 def directory_of(store: Store, record: Record) -> Path:
-    name = Path(program_of(record.system)).name
-    return store.root / KNOWN_DIRECTORY / slug(name) / record.id
+    return directory_of_system(store, record.system) / record.id
+
+
+def directory_of_system(store: Store, system: str) -> Path:
+    return store.root / KNOWN_DIRECTORY / slug(Path(program_of(system)).name)
 
 
 def write(store: Store, record: Record) -> None:

@@ -36,9 +36,11 @@ from harness.hunting.scheduling.application_scheduler import ApplicationSchedule
 from harness.hunting.scheduling.real_scheduler import RealScheduler
 from harness.hunting.scheduling.scheduler import Bounds, Scheduler
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
+from harness.hunting.search_space.earlier_hunts import EarlierHunts
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
+from splitbrain_io.english import count
 
 SHRINK_SHARE = 0.25
 """Shrinking the failures of a hunt may take this share of its time."""
@@ -67,7 +69,10 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
     failures: Literal["first", "each kind"] = "each kind"
     """The hunt shrinks and returns either its first failure, or the first of each kind."""
     remembers: bool = True
-    """If this is true, the store's open failures are retried after the fixed ones, and new ones are added to them."""
+    """If this is true, the store's open failures are retried after the fixed ones, and new ones are added to them.
+
+    The hunt then also continues after the store's earlier hunts.
+    """
     reports: bool = True
     """If this is true, shrinking writes HTML reports, for which it must replay runs."""
 
@@ -200,7 +205,12 @@ def _prepare_scheduler(request: HuntRequest, store: Store, observer: HuntObserve
     if "nodes" in space.system.run_defaults:
         # A single server or an embedded library is no cluster, so the hunt must not vary its size.
         stated = stated | {"nodes"}
-    prepared = replace(prepared, space=replace(space, stated=stated))
+    earlier = EarlierHunts.read(store if request.remembers else None, space.base)
+    if earlier.hunts and not space.base.simulated:
+        observer.found(
+            f"continuing after {count(earlier.hunts, 'hunt')}; to start over, delete {earlier.directory}"
+        )
+    prepared = replace(prepared, space=replace(space, stated=stated), earlier=earlier)
     if space.base.simulated:
         return SimulatedScheduler(prepared, request.base.seed, bounds, progress)
     is_application = bool(space.turns)  # Only an application has this list of faults on its services.

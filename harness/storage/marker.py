@@ -16,7 +16,7 @@ OWN_FILES = re.compile(
 )
 """the files that earlier releases wrote outside runs, and those that an empty directory may have"""
 LATEST_TARGET = re.compile(rf"([^/]+/)?{STAMP.pattern}")
-OWN_DIRECTORIES = {"known": "*/*/known.json", "clusters": "*/nodes"}
+OWN_DIRECTORIES = {"known": ("*/*/known.json", "*/tried-*/*.json"), "clusters": ("*/nodes",)}
 """name -> what shows that such a directory is ours"""
 PAGES = ("index.html", "hunts.html", "tests.html")
 """The store in an artifact has all of these pages."""
@@ -72,7 +72,7 @@ def _is_own(path: Path, depth: int) -> bool:
         return bool(OWN_FILES.fullmatch(path.name)) or is_own_link(path) or is_placeholder(path)
     if STAMP.fullmatch(path.name) or path.name == "lost+found":  # a store may be a file system of its own
         return True
-    if path.name in OWN_DIRECTORIES and any(path.glob(OWN_DIRECTORIES[path.name])):
+    if any(any(path.glob(pattern)) for pattern in OWN_DIRECTORIES.get(path.name, ())):
         return True
     if depth == DEPTH and any(STAMP.fullmatch(entry.name) for entry in path.iterdir()):
         return True

@@ -163,6 +163,30 @@ class CrashPoints(msgspec.Struct):
         return f"tried {self.tried:,} of the {count(self.seen, 'crash point')} seen, in {crashes}"
 
 
+class AllHunts(msgspec.Struct, kw_only=True):
+    """The totals of a hunt and the earlier ones of its system. Of its ``variants``, ``effective`` took effect."""
+
+    hunts: int
+    runs: int
+    variants: int
+    effective: int
+    pairs: int
+    points_seen: int
+    points_tried: int
+
+    @property
+    def summary(self) -> str:
+        totals = [
+            count(self.runs, "run"),
+            f"{self.effective} of {count(self.variants, 'fault variant')} took effect",
+        ]
+        if self.pairs:
+            totals.append(f"{count(self.pairs, 'pair')} of faults tried")
+        if self.points_seen:
+            totals.append(f"{self.points_tried:,} of {count(self.points_seen, 'crash point')} tried")
+        return f"all {self.hunts:,} hunts: {', '.join(totals)}"
+
+
 class FirstPass(msgspec.Struct):
     """How far a hunt on real clusters got with its likeliest faults, and how long a hunt needs for all of them."""
 
@@ -199,6 +223,7 @@ class Tried(msgspec.Struct, kw_only=True):
     short: ShortRuns | None = None
     code: CodeCoverage | None = None
     points: CrashPoints | None = None
+    all_hunts: AllHunts | None = None
     dropped: dict[str, str] = {}
     skipped: dict[str, str] = {}
     unconfirmed: list[str] = []
@@ -209,7 +234,7 @@ class Tried(msgspec.Struct, kw_only=True):
 
     @property
     def summary(self) -> str:
-        """What was exercised, in one sentence."""
+        """What was exercised, in one sentence, and in another for all hunts together."""
         checked = sum(map(bool, self.workloads.values()))
         effective = sum(map(bool, self.shapes.values()))
         achievements = [
@@ -222,7 +247,8 @@ class Tried(msgspec.Struct, kw_only=True):
             achievements.append(f"short runs {self.short.points_summary}")
         if self.points:
             achievements.append(f"sweeps {self.points.summary}")
-        return f"{listing(achievements)}."
+        totals = f" In {self.all_hunts.summary}." if self.all_hunts else ""
+        return f"{listing(achievements)}.{totals}"
 
 
 def ranges(lines: list[int]) -> str:

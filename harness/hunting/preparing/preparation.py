@@ -24,6 +24,7 @@ from harness.executing.time_and_memory_limits import SpentError, within
 from harness.hunting.preparing import large_value_trial
 from harness.hunting.preparing.stored_preparation import StoredPreparation
 from harness.hunting.preparing.workload_trials import Trials, contained, try_on_one_cluster
+from harness.hunting.search_space.earlier_hunts import EarlierHunts
 from harness.hunting.search_space.service_faults import aimed
 from harness.hunting.search_space.space import (
     LIVE_NODES,
@@ -86,6 +87,8 @@ class Prepared(msgspec.Struct, frozen=True):
     """This has the reason for each workload that could not be checked."""
     large_values_s: float = 0.0
     """If the trial of large values is left to the hunt, it may take this long."""
+    earlier: EarlierHunts = msgspec.field(default_factory=EarlierHunts)
+    """The hunt continues after these."""
 
 
 class _CalibrationBudget:

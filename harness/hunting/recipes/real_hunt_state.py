@@ -8,11 +8,14 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from harness.hunting.search_space.earlier_hunts import RECIPE, Tries
 from harness.hunting.search_space.roles import Role
 from harness.hunting.search_space.run_length_for_leases import Expiry
 from harness.planning.spec import RunSpec
 
 VARIANT_TRIES = 3
+TURNS = 168
+"""The count of earlier runs wraps at this multiple of the rotations' lengths."""
 
 
 class PassRun(NamedTuple):
@@ -48,6 +51,8 @@ class RealState:
     """fault variant -> in how many runs it had no effect"""
     pairs: Counter[tuple[str, ...]] = field(default_factory=Counter)
     """how often each pair of faults was planned"""
+    earlier: Tries = field(default_factory=Counter)
+    """what earlier hunts have tried"""
     expiries: dict[str, Expiry] = field(default_factory=dict)
     too_short: list[str] = field(default_factory=list)
     """the workloads whose last run ended before their locks or leases could expire"""
@@ -68,6 +73,10 @@ class RealState:
         missed = set(planned) - self.effective
         self.misses.update(missed)
         self.variants -= {name for name in missed if self.misses[name] < VARIANT_TRIES}
+
+    def turn(self, recipe: str) -> int:
+        """Return the number of a recipe's next run in its rotation, which goes on from earlier hunts."""
+        return self.earlier[RECIPE, recipe] % TURNS + self.runs[recipe]
 
     @property
     def runs(self) -> defaultdict[str, int]:

@@ -21,7 +21,8 @@ from harness.hunting.recipes.real.guest_runs import RECENT
 from harness.hunting.recipes.real.service_runs import grouped, service_run
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
-from harness.hunting.scheduling.undecided_runs import UndecidedRuns
+from harness.hunting.scheduling.undecided_runs import UndecidedRuns, is_decided
+from harness.hunting.search_space.earlier_hunts import PASSED, short_pass
 from harness.hunting.search_space.space import tried
 from harness.hunting.search_space.steering import NO_DETOUR
 from harness.limitations import Limitation
@@ -47,9 +48,15 @@ class ApplicationScheduler(Scheduler):
         super().__init__(prepared, seed, bounds, progress, goal)
         space = self.space
         self._start_s = prepared.trials.start_s
-        self._unfinished = grouped(space, space.turns[: space.first_pass])
+
+        def passes(turns: list[str]) -> int:
+            return min(prepared.earlier.tries[PASSED, turn] for turn in turns)
+
+        self._unfinished = short_pass(grouped(space, space.turns[: space.first_pass]), passes, always=1)
         """the faults of each run of the first pass that has not ended"""
-        self._waiting = [*self._unfinished, *grouped(space, space.turns[space.first_pass :])]
+        later = grouped(space, space.turns[space.first_pass :])
+        self._waiting = [*self._unfinished, *sorted(later, key=passes)]
+        self._first_pass_faults = sum(map(len, self._unfinished))
         self._undecided = UndecidedRuns()
         self._names: dict[int, tuple[list[str], list[str]]] = {}
         """number of a run -> the names of its faults: each once, and for each entry of its schedule"""
@@ -110,6 +117,8 @@ class ApplicationScheduler(Scheduler):
                     self._waiting.insert(0, names)
                 else:
                     self._unfinished.remove(names)
+            if is_decided(entry):
+                self._tries.update((PASSED, name) for name in names)
             effective = _effective(Path(job.folder.removesuffix(job.relative)) / entry.folder, origins)
             entry.nemesis = [name for name in names if name in effective] or names
             self._idle = self._idle.union(names) - effective
@@ -136,7 +145,7 @@ class ApplicationScheduler(Scheduler):
 
     def _undone(self, runs: list[Entry]) -> Iterator[Limitation]:
         if self._unfinished:
-            total = self.space.first_pass
+            total = self._first_pass_faults
             progress = f"{total - sum(map(len, self._unfinished))} of its {total} faults were tried"
             shrinking_s = self.shrinking_s() if self.has_failed and self._bounds.shrink_s else 0.0
             yield self._unfinished_pass(progress, self._specs_of(self._unfinished), shrinking_s)

@@ -31,8 +31,9 @@ from harness.hunting.recipes.real.recipe_time_shares import LONGER, RECIPES, due
 from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
-from harness.hunting.scheduling.undecided_runs import UndecidedRuns
+from harness.hunting.scheduling.undecided_runs import UndecidedRuns, is_decided
 from harness.hunting.search_space import load
+from harness.hunting.search_space.earlier_hunts import PAIR, RECIPE, VARIANT
 from harness.hunting.search_space.run_length_for_leases import Expiry, needed_s
 from harness.hunting.search_space.space import AT_START, SearchSpace, runnable, tried
 from harness.hunting.search_space.steering import NO_DETOUR, Detour
@@ -97,12 +98,16 @@ class RealScheduler(Scheduler):
         """
         self._maintenance = MaintenanceTurns()
         self._state = RealState(
-            expiries=dict(prepared.trials.expiries), unproven=self._startup_faults.unproven
+            expiries=dict(prepared.trials.expiries),
+            unproven=self._startup_faults.unproven,
+            earlier=prepared.earlier.tries,
         )
         self._state.is_saturated = not goal.may_saturate()
         if bounds.runs is not None:
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
-        self._first_pass = first_pass.FirstPassProgress(self.space, self._state.waiting)
+        self._first_pass = first_pass.FirstPassProgress(
+            self.space, self._state.waiting, prepared.earlier.tries
+        )
         self._undecided = UndecidedRuns()
         self._listed_values = ListedValues(self.space)
         self._spent_s = {False: self._state.spent_s, True: defaultdict(float)}
@@ -332,7 +337,7 @@ class RealScheduler(Scheduler):
         return ""
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
-        self._first_pass.end(entry, self._undecided.must_repeat)
+        passed = self._first_pass.end(entry, self._undecided.must_repeat)
         if entry.use and not saturates(job.spec):  # A saturating run was charged in full when it began.
             spent_s = self._spent_s_by_run.pop(entry.number, self._state.spent_s)
             spent_s[job.planned.recipe] += self.admission.displaced_s(self.space.base, entry.use)
@@ -342,6 +347,14 @@ class RealScheduler(Scheduler):
         self._state.count_variants(
             planned=[*job.spec.disturbances(), *aimed], effective=[*effective_variants, *effective_aimed]
         )
+        if is_decided(entry):
+            self._tries[RECIPE, job.planned.recipe] += 1
+            self._tries.update(
+                (VARIANT, name) for name in {*job.spec.disturbances(), *aimed, *effective_variants}
+            )
+            if job.planned.recipe == fault_pairs.RECIPE:
+                self._tries.update((PAIR, *pair) for pair in fault_pairs.planned_in(self.space, job.spec))
+            self._tries += passed
         return super().run_ended(job, entry)
 
     def _observe(self, job: Job, entry: Entry) -> None:

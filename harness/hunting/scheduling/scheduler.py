@@ -34,13 +34,15 @@ from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.preparation_failure_retries import GROUP, Retries, is_only_late
-from harness.hunting.search_space.steering import NO_DETOUR, USUAL_ONE_IN, Detour, Steering
+from harness.hunting.search_space.earlier_hunts import RUNS, Tries
+from harness.hunting.search_space.steering import NO_DETOUR, USUAL_ONE_IN, Detour, Steering, in_words
 from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
+from harness.running.faults.crash_point_counts import PointTally, tally_file
 from harness.running.verdict import unused_versions
-from splitbrain_io.english import count, listing
+from splitbrain_io.english import count
 
 GRACE_SHARE = 0.02
 """Runs on real clusters are cut off when the hunt is overdue by this share of its time."""
@@ -141,6 +143,8 @@ class Scheduler(WorkSource, ABC):
         self._load = None if real is None else LoadAccount(has_containers=real.traits.has_containers)
         self._mandatory_runs: deque[Planned] = deque()
         """These runs are executed even if the hunt has reached a limit."""
+        self._tries: Tries = Counter()
+        """The next hunt learns of these."""
         self._steering = Steering()
         """This sees the long runs. Each series of short runs has its own."""
         self._left_out: Counter[tuple[str, str]] = Counter()
@@ -209,7 +213,14 @@ class Scheduler(WorkSource, ABC):
     def start(self, directory: Path) -> None:
         self.directory = directory
         self._steering = self._new_steering()
+        earlier_tries = [replace(line, is_earlier=True) for line in self._prepared.earlier.points if line.how]
+        self._point_tally().add_all(earlier_tries)
         self._queue_retries(self._prepared.space.observed_failures)
+
+    def _point_tally(self) -> PointTally:
+        tally = PointTally(tally_file(self.directory, self.space.base.system))
+        tally.refresh()
+        return tally
 
     def _new_steering(self) -> Steering:
         system = self.failures.system_of(self.space.base)
@@ -235,7 +246,7 @@ class Scheduler(WorkSource, ABC):
             runs = {trigger: number for (of, trigger), number in self._left_out.most_common() if of == key}
             most = max(runs.values(), default=0)
             if names := [trigger for trigger, number in runs.items() if 2 * number > most]:
-                subject = f"{count(most, 'run')} left out {listing(names, len(names))}"
+                subject = f"{count(most, 'run')} left out {in_words(names)}"
                 subject += f" to get past failure {failure.id}"
                 yield Limitation(Kind.UNTRIED, subject, extent=f" ({failure.title})", names=tuple(names))
 
@@ -338,6 +349,11 @@ class Scheduler(WorkSource, ABC):
         if not stopped_at_failure:
             tried.limitations = [*self._undone(runs), *tried.limitations]
         tried.limitations += self._less_tested()
+        if is_final and self.runs:
+            tries = self._tries + Counter({(RUNS,): self.runs})
+            tried.all_hunts = self._prepared.earlier.add(
+                self.directory, tried, tries, self._point_tally().lines
+            )
         if self.is_interrupted:
             tried.limitations.insert(0, INTERRUPTED)
         if self._load is not None:

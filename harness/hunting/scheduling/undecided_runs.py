@@ -9,7 +9,7 @@ from harness.limitations import Kind, Limitation
 from harness.running.recording.fault_statistics import FAULT_EFFECT_CHECKER
 
 
-def _is_decided(entry: Entry) -> bool:
+def is_decided(entry: Entry) -> bool:
     """Return whether a run was checked. It was if its faults had no effect, which a hunt lists as untested."""
     return entry.verdict != "unknown" or entry.undecided == FAULT_EFFECT_CHECKER
 
@@ -27,7 +27,7 @@ class UndecidedRuns:
 
     def must_repeat(self, entry: Entry, faults: Iterable[str]) -> bool:
         """Take a run of the first pass that was planned with these faults, and return whether to try it again."""
-        if _is_decided(entry):
+        if is_decided(entry):
             return False
         planned = (entry.workload, *faults)
         if planned in self._retried:
@@ -38,7 +38,7 @@ class UndecidedRuns:
 
     def limitations(self, runs: Sequence[Entry]) -> Iterator[Limitation]:
         """Yield what stays unchecked after all of the hunt's ``runs``."""
-        known = {name for run in runs if _is_decided(run) for name in _tested_by(run)}
+        known = {name for run in runs if is_decided(run) for name in _tested_by(run)}
         for entry in self._given_up:
             if names := tuple(name for name in dict.fromkeys(_tested_by(entry)) if name not in known):
                 known.update(names)

@@ -30,6 +30,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
+from splitbrain_io.english import listing
 
 USUAL_ONE_IN = 4
 """One in this many runs takes no detour."""
@@ -38,10 +39,11 @@ RECENT_RUNS = 400
 RECURRENCES = 3
 """A trigger has preceded its failure in this many of them, or in one if the failure is accepted."""
 RECENT_SHARE = 0.025
-"""It has also done so in this share of them, as some ingredient always fits a few runs by chance."""
+"""A failure has triggers only if it was in this share of them, as something always fits a few runs by chance."""
 FAILING_SHARE = 1 / 3
 """The failure was in at least this share of the runs with the trigger."""
-TRIGGERS_MAX = 4
+FAULTS_MAX = 4
+"""A failure has at most this many faults as triggers. With more, hardly any run would be without one."""
 WORKLOAD, SETTING, OPERATION = "the workload ", "the setting ", "the maintenance operation "
 """An ingredient is its name in the summary. Those that are no faults begin like this."""
 
@@ -153,6 +155,7 @@ class Steering:
         self._operations.update(operations)
         setup = _of_setup(space, spec)
         by_type: dict[str, set[str]] = {"": setup, "maintenance": {OPERATION + name for name in operations}}
+        by_type |= {name.removeprefix(SETTING): {name} for name in setup if name.startswith(SETTING)}
         for fault in _scheduled(spec).faults:
             if is_rounds(fault):
                 without = str(fault.parameters.get("without", "")).split()
@@ -161,10 +164,7 @@ class Steering:
             else:
                 name = type_of(fault.family, fault.shape, fault.parameters)
                 by_type.setdefault(name, set()).update(_of_fault(fault))
-        suspects = {
-            failure.key: frozenset().union(*(by_type.get(name, ()) for name in ("", *self._types(failure))))
-            for failure in failures
-        }
+        suspects = {failure.key: self._suspects(failure, by_type) for failure in failures}
         self._runs.append(_Run(frozenset().union(*by_type.values()), suspects))
 
     def observe_named(self, ingredients: Iterable[str], failures: Iterable[Identity]) -> None:
@@ -172,16 +172,19 @@ class Steering:
         named = frozenset(ingredients)
         self._runs.append(_Run(named, {failure.key: named for failure in failures}))
 
-    def _types(self, failure: Identity) -> list[str]:
-        """Return the types of the faults that preceded a failure, without those that it is known not to need."""
-        needed = self._accepted.get(failure.key)
-        return [name for name in failure.faults if needed is None or implied_by([name]).intersection(needed)]
+    def _suspects(self, failure: Identity, by_type: Mapping[str, set[str]]) -> frozenset[str]:
+        """Return the ingredients that preceded a failure, or only those that it is known to need."""
+        types = ["", *failure.faults]
+        if needed := self._accepted.get(failure.key):
+            types = [name for name in types if implied_by([name]).intersection(needed)] or types
+        return frozenset().union(*(by_type.get(name, ()) for name in types))
 
     def detour(self, space: SearchSpace) -> Detour:
         """Return the detour around all frequent failures. The most frequent one comes first."""
         triggers: dict[str, list[str]] = {}
-        for key, _ in Counter(key for run in self._runs for key in run.suspects).most_common():
-            if found := self._triggers(key, space, Detour(triggers).left_out):
+        for key, runs in Counter(key for run in self._runs for key in run.suspects).most_common():
+            is_frequent = runs >= RECENT_SHARE * len(self._runs)
+            if is_frequent and (found := self._triggers(key, space, Detour(triggers).left_out)):
                 triggers[key] = found
         return Detour(triggers, sorted(self._operations))
 
@@ -190,10 +193,10 @@ class Steering:
 
         They count only if they preceded most failed runs, and the other runs failed less than half as often.
         """
-        recurrences = max(1 if key in self._accepted else RECURRENCES, RECENT_SHARE * len(self._runs))
+        recurrences = 1 if key in self._accepted else RECURRENCES
         triggers: list[str] = []
         others = list(self._runs)
-        while len(triggers) < TRIGGERS_MAX:
+        while len(triggers) < FAULTS_MAX or _kind(triggers[0]):
             ranked = _ranked(key, others, recurrences)
             alike = (name for name in ranked if not triggers or _kind(name) == _kind(triggers[0]))
             best = next(
@@ -222,7 +225,17 @@ class Steering:
         return is_possible and (has_fault or remaining == space.faults)
 
 
-def _ranked(key: str, runs: Sequence[_Run], recurrences: float) -> list[str]:
+def in_words(ingredients: Sequence[str]) -> str:
+    """List ingredients, as in ``kill and the workloads bank and queue``."""
+    names = [name for name in ingredients if not name.startswith(WORKLOAD)]
+    if workloads := [name.removeprefix(WORKLOAD) for name in ingredients if name.startswith(WORKLOAD)]:
+        names.append(
+            ("the workloads " if len(workloads) > 1 else WORKLOAD) + listing(workloads, len(workloads))
+        )
+    return listing(names, len(names))
+
+
+def _ranked(key: str, runs: Sequence[_Run], recurrences: int) -> list[str]:
     """Return a failure's possible triggers by Ochiai's coefficient, as in spectrum-based fault localization.
 
     Of two that fit equally well, the one that leaves out less comes first.
@@ -234,7 +247,7 @@ def _ranked(key: str, runs: Sequence[_Run], recurrences: float) -> list[str]:
 
 
 def _kind(ingredient: str) -> str:
-    """Return what faults have in common, or workloads, or the values of one setting."""
+    """Return what the workloads have in common, or the values of one setting; "" for a fault or an operation."""
     if ingredient.startswith(SETTING):
         return ingredient.partition("=")[0]
     return WORKLOAD if ingredient.startswith(WORKLOAD) else ""
@@ -250,7 +263,7 @@ def _breadth(ingredient: str) -> int:
 
 def _scheduled(spec: RunSpec) -> RunSpec:
     with suppress(UsageError):  # The run itself reports that.
-        return replace(with_schedule(spec), heal="all")
+        return with_schedule(spec)
     return spec
 
 

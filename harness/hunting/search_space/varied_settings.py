@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.diagnosis.fault_types import setting_in_words
+from harness.failures.systems import config_of
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.steering import Detour
 from harness.planning.random_streams import Streams
@@ -30,7 +31,7 @@ class ListedValues:
 
     def added_to(self, spec: RunSpec, detour: Detour) -> RunSpec:
         """Count a new run, and return it with its values. It states only those that are not the first."""
-        draws, config = Streams(spec.seed).stream("listed values"), {}
+        draws, config = Streams(spec.seed).stream("listed values"), dict(config_of(spec))
         chosen: list[str] = []
         for name, values in self._listed.items():
             by_words = {setting_in_words(name, value): value for value in values}
@@ -40,16 +41,11 @@ class ListedValues:
             self._runs.update((least_tried, other) for other in chosen)
             if least_tried != next(iter(by_words)):
                 config[name] = by_words[least_tried]
-        return with_settings(spec, config)
+        return replace(spec, options=spec.options | {"config": config}) if config else spec
 
     def untried(self) -> list[str]:
         listed = (setting_in_words(name, value) for name, values in self._listed.items() for value in values)
         return [setting for setting in listed if not self._runs[setting, setting]]
-
-
-def with_settings(spec: RunSpec, settings: dict[str, Any]) -> RunSpec:
-    config = spec.options.get("config", {}) | settings
-    return replace(spec, options=spec.options | {"config": config}) if settings else spec
 
 
 def default_settings(system: System) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -28,7 +29,7 @@ def tally_file(campaign: Path, system: str) -> Path:
     return campaign / f"points-{slug(Path(system).name)}.jsonl"
 
 
-class TallyLine(msgspec.Struct, omit_defaults=True):
+class TallyLine(msgspec.Struct, frozen=True, omit_defaults=True):
     """A line of the file: a point was seen or, if ``how`` is a kind of crash, a node was crashed there."""
 
     role: str
@@ -36,6 +37,8 @@ class TallyLine(msgspec.Struct, omit_defaults=True):
     how: str = ""
     hold_ms: int = 0
     workload: str = ""
+    is_earlier: bool = False
+    """An earlier hunt has made this try, which only makes the point less urgent."""
 
 
 class PointTally:
@@ -54,6 +57,8 @@ class PointTally:
         """the names of the points that sweeps of holds have seen"""
         self.total = 0
         """the number of crashes"""
+        self.lines: dict[TallyLine, None] = {}
+        """the different lines, without those of earlier hunts"""
         self._crashes: Counter[tuple[Point, str, int | None]] = Counter()
 
     def crashes(self, point: Point, how: str, hold_ms: int | None = None) -> int:
@@ -64,21 +69,21 @@ class PointTally:
         """Note a point, and return whether it had been seen before."""
         is_known = point in self.seen
         if not is_known and len(self.seen) < POINTS_MAX:
-            self._add(TallyLine(*point))
+            self.add_all([TallyLine(*point)])
         return is_known
 
     def hear(self, point: Point) -> None:
         """Note a point that a sweep of holds has seen."""
         if point[1] not in self._heard and len(self._heard) < POINTS_MAX:
-            self._add(TallyLine(*point, HEARD))
+            self.add_all([TallyLine(*point, HEARD)])
 
-    def seen_only_by_holds(self) -> set[str]:
-        """Return the names of the crash points that only sweeps of holds have seen. Those do not tell roles apart."""
-        names = self._heard - {name for _, name in self.seen}
-        return {name for name in names if not name.startswith(HOLDS_ONLY)}
+    def seen_count(self) -> int:
+        """Count the crash points. One that only sweeps of holds have seen counts once, as those know no roles."""
+        only_heard = self._heard - {name for _, name in self.seen}
+        return len(self.seen) + sum(not name.startswith(HOLDS_ONLY) for name in only_heard)
 
     def count(self, point: Point, how: str, hold_ms: int) -> None:
-        self._add(TallyLine(*point, how, hold_ms, self._workload))
+        self.add_all([TallyLine(*point, how, hold_ms, self._workload)])
 
     def refresh(self) -> None:
         """Read what runs have added to the file."""
@@ -92,17 +97,23 @@ class PointTally:
                 with suppress(msgspec.MsgspecError):
                     self._apply(msgspec.json.decode(line, type=TallyLine))
 
-    def _add(self, line: TallyLine) -> None:
-        if self._path is not None:
+    def add_all(self, lines: Sequence[TallyLine]) -> None:
+        if self._path is not None and lines:
             with suppress(OSError):  # on another machine the folder does not exist, and the run counts alone
                 with self._path.open("ab", buffering=0) as file:
-                    file.write(msgspec.json.encode(line) + b"\n")
+                    file.write(b"".join(msgspec.json.encode(line) + b"\n" for line in lines))
                 self.refresh()
                 return
-        self._apply(line)
+        for line in lines:
+            self._apply(line)
 
     def _apply(self, line: TallyLine) -> None:
         point = line.role, line.point
+        if line.how and line.workload == self._workload:
+            self._crashes.update([(point, line.how, line.hold_ms), (point, line.how, None)])
+        if line.is_earlier:
+            return
+        self.lines[line] = None
         if line.how in (HELD, HEARD):
             self._heard.add(line.point)
         else:
@@ -110,5 +121,3 @@ class PointTally:
         if line.how not in ("", HELD, HEARD):
             self.tried.add(point)
             self.total += 1
-        if line.how and line.workload == self._workload:
-            self._crashes.update([(point, line.how, line.hold_ms), (point, line.how, None)])

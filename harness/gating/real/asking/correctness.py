@@ -28,7 +28,8 @@ from harness.gating.rounds import ALONE, USUAL_S
 from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE
 from harness.hunting.scheduling.application_scheduler import ApplicationScheduler
 from harness.hunting.scheduling.real_scheduler import RealScheduler
-from harness.hunting.scheduling.scheduler import Bounds, Goal
+from harness.hunting.scheduling.scheduler import USUAL_IN_A_GATE, Bounds, Goal
+from harness.hunting.search_space.earlier_hunts import EarlierHunts
 from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
@@ -61,10 +62,12 @@ class RealHunt(ChangeHunt):
         bench = self._bench
         marked_base = bench.subject.marked(bench.prepared.space.base)
         space = replace(bench.prepared.space, base=marked_base)
-        prepared = replace(bench.prepared, space=space)
+        known = bench.attribution.known
+        earlier = EarlierHunts.read(known.known.store, known.setup).for_a_gate()
+        prepared = replace(bench.prepared, space=space, earlier=earlier)
         bounds = Bounds(budget_s, clusters=bench.runs.admission)
         progress = QuietProgress(space, console(), budget_s)
-        goal = Goal(may_saturate=lambda: self.may_saturate)
+        goal = Goal(may_saturate=lambda: self.may_saturate, usual_one_in=USUAL_IN_A_GATE)
         scheduler: ApplicationScheduler | RealScheduler
         is_application = bool(space.turns)  # Only an application has this list of faults on its services.
         if is_application:

@@ -31,7 +31,7 @@ from harness.gating.simulated.failures.repetitions import SimulatedBackend, sign
 from harness.gating.simulated.failures.settings_read_by_change import read_settings
 from harness.gating.simulated.inquiry import Inquiry
 from harness.hunting.preparing.preparation import prepare
-from harness.hunting.scheduling.scheduler import Bounds, Goal
+from harness.hunting.scheduling.scheduler import USUAL_IN_A_GATE, Bounds, Goal
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.varied_settings import open_settings
 from harness.hunting.simulating.execute_short_runs import ABORTED
@@ -81,7 +81,7 @@ class ChangeHunter(ChangeHunt):
         self._first_deadline = inquiry.until
         bounds = Bounds(inquiry.left_s(), first=True)
         progress = QuietProgress(space, console(), bounds.seconds)
-        goal = Goal(inquiry.base or None)
+        goal = Goal(inquiry.base or None, usual_one_in=USUAL_IN_A_GATE)
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         """This counts the results of the short runs. The runner has an entry for each long run."""

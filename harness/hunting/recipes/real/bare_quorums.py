@@ -131,7 +131,7 @@ def relay(nodes: Sequence[str], failover_ms: int, crashes: Sequence[str], draws:
 def handover_run(draft: Draft, draws: Stream) -> RunSpec:
     """Return a relay, or now and then a run of long handovers."""
     space, hunt = draft.space, draft.hunt
-    number, workloads = hunt.runs[RECIPE], favored(space)
+    number, workloads = hunt.turn(RECIPE), favored(space)
     spec = replace(space.base, seed=draft.streams.seed, workload=workloads[number % len(workloads)])
     spec = space.unless_stated(spec, nodes=node_count(space))
     names = list(draws.shuffle(spec.member_names()))

@@ -7,7 +7,6 @@ them, or it forces a change of the leader. A first fault on any one node is aime
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import cycle
 from typing import NamedTuple
@@ -26,6 +25,7 @@ from harness.hunting.recipes.real.first_pass import (
     recovery_ms,
 )
 from harness.hunting.recipes.recipe import Draft
+from harness.hunting.search_space.earlier_hunts import PAIR, Tries
 from harness.hunting.search_space.roles import ANY, LEADER, Role, has_elections, node_count, roles
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.workload_ranking import favored
@@ -123,7 +123,7 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     faults: list[Fault] = []
     end_ms = 0
     while end_ms + 2 * failover_ms < RUN_MS or not faults:
-        pair = _least_tried(space, next(turns), tries)
+        pair = _least_tried(space, next(turns), tries, draft.hunt.earlier)
         first, second = _faults(pair, end_ms + CALM_MS, failover_ms, draws)
         if _may_stay_down(space, pair) and tries[pair.name] % 2 == 0:
             second = _staying_down(second, first, at_once=not tries[pair.name])
@@ -146,7 +146,7 @@ def planned_in(space: SearchSpace, spec: RunSpec) -> Iterator[tuple[str, ...]]:
         yield f"{first.family}:{first.shape}", role.name, f"{second.family}:{second.shape}"
 
 
-def _least_tried(space: SearchSpace, event: RecoveryEvent, tries: Counter[tuple[str, ...]]) -> Pair:
+def _least_tried(space: SearchSpace, event: RecoveryEvent, tries: Tries, earlier: Tries) -> Pair:
     """Return the first of an event's least tried pairs, in the order of the roles and then of the second faults."""
     ordered = [
         Pair(first, role, second, event.trigger)
@@ -155,7 +155,7 @@ def _least_tried(space: SearchSpace, event: RecoveryEvent, tries: Counter[tuple[
         for first, target in event.firsts
         if target == ANY.name or role == LEADER
     ]
-    return min(ordered, key=lambda pair: tries[pair.name])
+    return min(ordered, key=lambda pair: (tries[pair.name], earlier[PAIR, *pair.name]))
 
 
 def _faults(pair: Pair, start_ms: int, failover_ms: int, draws: Stream) -> Iterator[Fault]:

@@ -2,17 +2,21 @@
 
 Several faults share a run. Each waits until the cluster acknowledges writes again, so the run needs no margins.
 Crashes come first in a run, because a restart would revive a node that an earlier fault has left stuck.
+
+After earlier hunts, the pass is short: it repeats only its most severe runs, and one of the others in turn.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from harness.executing.entries.journal_entry import Entry
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real_hunt_state import PassRun
+from harness.hunting.search_space.earlier_hunts import PASSED, VARIANT, Tries, short_pass
 from harness.hunting.search_space.roles import Role, aimed_name, node_count, roles, roles_for
 from harness.hunting.search_space.space import AT_START, DRIFT, SearchSpace
 from harness.hunting.search_space.workload_ranking import durable, favored, telling
@@ -57,6 +61,8 @@ SHARING = frozenset(
 """The fault types that can take turns in a run. Others need planning of their own, such as spare nodes."""
 FAULTS_MAX, RUN_MS = 4, 25_000
 """the most fault variants in one run, and the time after which it gets no further one"""
+ALWAYS_RUNS = 3
+"""This many runs from the start of the pass are in every hunt."""
 REPEATED_MS = 12_000
 """on a single node, the faults of a run are repeated as often as fits in this time"""
 CRASH_MS, OTHER_MS, CALM_MS = 300, 2_000, 1_000
@@ -75,12 +81,14 @@ fit on the machine."""
 class FirstPassProgress:
     """How far a hunt has got with its first pass. It keeps the runs that have not begun in ``waiting``."""
 
-    def __init__(self, space: SearchSpace, waiting: list[PassRun]) -> None:
+    def __init__(self, space: SearchSpace, waiting: list[PassRun], earlier: Tries | None = None) -> None:
         self.tried = 0
         """the number of faults in the runs that have ended"""
+        self._earlier = earlier if earlier and not space.nemesis else Counter()
+        runs = fault_runs(space)
         self._waiting = waiting
-        self._waiting += fault_runs(space)
-        self._workloads = {run.workload for run in waiting}
+        self._waiting += short_pass(runs, self._passes, ALWAYS_RUNS)
+        self._workloads = {run.workload for run in runs}
         self._running: dict[int, PassRun] = {}
         self.add_workloads(space)
 
@@ -90,10 +98,12 @@ class FirstPassProgress:
 
     def add_workloads(self, space: SearchSpace) -> None:
         """Add a run for each workload that has none yet."""
-        self._waiting += workload_runs(
-            space, [name for name in space.workloads if name not in self._workloads]
-        )
+        runs = workload_runs(space, [name for name in space.workloads if name not in self._workloads])
+        self._waiting += short_pass(runs, self._passes)
         self._workloads.update(space.workloads)
+
+    def _passes(self, run: PassRun) -> int:
+        return min(self._earlier[PASSED, run.workload, fault] for fault in run.faults)
 
     def prefer(self, can_begin: Callable[[PassRun], bool]) -> None:
         """Move the first run that can begin to the front."""
@@ -111,19 +121,21 @@ class FirstPassProgress:
             self._waiting.insert(0, run)
         self._waiting[:] = [run for run in self._waiting if run.types.isdisjoint(dropped)]
 
-    def end(self, entry: Entry, must_repeat: Callable[[Entry, Sequence[str]], bool]) -> None:
-        """Note the end of any run. If it stopped after some of its faults, the others get a new run."""
+    def end(self, entry: Entry, must_repeat: Callable[[Entry, Sequence[str]], bool]) -> Tries:
+        """Note the end of any run, and return what it has done. Faults that it did not reach get a new run."""
         if (run := self._running.pop(entry.number, None)) is None:
-            return
+            return Counter()
         if must_repeat(entry, run.faults):
             self._waiting.append(run)
-            return
+            return Counter()
         injected = {name for name, faults in entry.shapes.items() if faults.effective or faults.ineffective}
         left = tuple(name for name in run.faults if name not in injected)
-        self.tried += len(run.faults)
-        if left and left != run.faults:
-            self.tried -= len(left)
+        if left == run.faults:
+            left = ()
+        if left:
             self._waiting.insert(0, run._replace(faults=left))
+        self.tried += len(run.faults) - len(left)
+        return Counter((PASSED, run.workload, name) for name in run.faults if name not in left)
 
 
 def fault_runs(space: SearchSpace) -> list[PassRun]:
@@ -158,20 +170,28 @@ def workload_runs(space: SearchSpace, names: Sequence[str]) -> list[PassRun]:
     return [_aimed_at_writers(space, run) for run in runs]
 
 
-def untried_run(space: SearchSpace, tried: Container[str], draws: Stream) -> PassRun | None:
+def untried_run(
+    space: SearchSpace, tried: Container[str], draws: Stream, earlier: Mapping[tuple[str, ...], int] = {}
+) -> PassRun | None:
     """Return a run like those of the pass, with variants or roles that are not ``tried``; None if there are none.
 
-    Variants that have had no run come first, then the others' first roles, then their second ones.
+    Variants that have had no run come first, then the others' first roles, then their second ones. Within these,
+    what ``earlier`` hunts have tried least comes first.
     """
-    ranks: dict[str, int] = {}
+
+    def tries(name: str) -> int:
+        return earlier.get((VARIANT, name), 0)
+
+    ranks: dict[str, tuple[int, int]] = {}
     aims: dict[str, Role] = {}
     for variant in sharing_variants(space):
         possible = roles_for(space, variant) if _is_planned_in_turn(space, (variant,)) else []
         if left := [role for role in possible if aimed_name(variant, role) not in tried]:
-            aims[variant] = left[0]
-            ranks[variant] = possible.index(left[0])
+            _, position = min((tries(aimed_name(variant, role)), possible.index(role)) for role in left)
+            aims[variant] = possible[position]
+            ranks[variant] = position, tries(aimed_name(variant, possible[position]))
         if variant not in tried:
-            ranks[variant] = -1
+            ranks[variant] = -1, tries(variant)
     untried = sorted(draws.shuffle(list(ranks)), key=ranks.__getitem__)
     workload = draws.choice(favored(space))
     runs = _packed(space, [(workload, variant) for variant in untried])

@@ -49,9 +49,9 @@ def growth_run(draft: Draft, _: Stream) -> RunSpec | None:
     rotation = [tuple(names) for names in allowed if names]
     if not rotation:
         return None
-    names = rotation[hunt.runs[RECIPE] % len(rotation)]
+    names = rotation[hunt.turn(RECIPE) % len(rotation)]
     usual = first_pass.spec_of(space, PassRun(WORKLOAD, names), draft.streams.seed)
-    faults = list(_after_growth(usual.faults, LATER_GROWING_MS if hunt.runs[RECIPE] else GROWING_MS))
+    faults = list(_after_growth(usual.faults, LATER_GROWING_MS if hunt.turn(RECIPE) else GROWING_MS))
     if not faults:
         return None
     time_limit = faults[-1].end_ms / 1000 + PATIENCE_S

@@ -138,7 +138,7 @@ def _sweep_run(draft: Draft, _: Stream) -> RunSpec:
     """Return a sweep over crash points. It is shortened to end at least a second before the hunt does."""
     hunt = draft.hunt
     may_cut_power = "power-loss" not in hunt.barred and "power-loss" not in hunt.unproven
-    spec = sweeps.sweep_run(draft.space, draft.streams.seed, hunt.runs[sweeps.SWEEP], power=may_cut_power)
+    spec = sweeps.sweep_run(draft.space, draft.streams.seed, hunt.turn(sweeps.SWEEP), power=may_cut_power)
     excess_s = max(0.0, 1 - hunt.spare_s(spec))
     fitting_s = round(spec.time_limit - excess_s)
     return draft.space.unless_stated(spec, time_limit=max(sweeps.LAST_S, fitting_s))
@@ -150,7 +150,7 @@ def _may_hold(draft: Draft) -> bool:
 
 
 def _holds_run(draft: Draft, _: Stream) -> RunSpec:
-    return sweeps.holds_run(draft.space, draft.streams.seed, draft.hunt.runs[sweeps.HOLD_SWEEP])
+    return sweeps.holds_run(draft.space, draft.streams.seed, draft.hunt.turn(sweeps.HOLD_SWEEP))
 
 
 def _may_expire(draft: Draft) -> bool:
@@ -179,6 +179,11 @@ def _may_vary(draft: Draft) -> bool:
     return after_first_pass(draft) and not draft.space.nemesis
 
 
+def _may_go_on_varying(draft: Draft) -> bool:
+    """A hunt that continues has a short first pass, and spends the time that it saves on other variants."""
+    return bool(draft.hunt.earlier) and _may_vary(draft)
+
+
 def _variants_run(draft: Draft, draws: Stream) -> RunSpec | None:
     """Return a run of untried fault variants, if any are left.
 
@@ -191,7 +196,7 @@ def _variants_run(draft: Draft, draws: Stream) -> RunSpec | None:
         long_run = first_pass.long_run(space, tried_variants)
         if long_run is not None:
             return first_pass.spec_of(space, long_run, seed)
-    untried_run = first_pass.untried_run(space, tried_variants, draws)
+    untried_run = first_pass.untried_run(space, tried_variants, draws, draft.hunt.earlier)
     if untried_run is None:
         return None
     spec = first_pass.spec_of(space, untried_run, seed)
@@ -220,10 +225,10 @@ _LATER = (
     Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),
     Recipe(FAULTS, _random_run),
 )
-RECIPES = (*_FIRST, *_LATER)
+RECIPES = (*_FIRST, Recipe(VARIANTS, _variants_run, 200_000, _may_go_on_varying), *_LATER)
 """A hunt outside a gate has these recipes."""
 OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants_run, 400_000, _may_vary), *_LATER)
-"""A gate's hunt also tries each fault variant.
+"""A gate's hunt always tries each fault variant, and has more time for that.
 
 A change may break the handling of any fault, and random runs reach few variants within a gate's budget.
 """

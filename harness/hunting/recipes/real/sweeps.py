@@ -130,5 +130,5 @@ def coverage(space: SearchSpace, campaign: Path) -> CrashPoints | None:
     """Return how many points the runs in the folder ``campaign`` have seen and tried; None if they saw none."""
     tally = PointTally(tally_file(campaign, space.base.system))
     tally.refresh()
-    seen = len(tally.seen) + len(tally.seen_only_by_holds())
+    seen = tally.seen_count()
     return CrashPoints(seen, len(tally.tried), tally.total) if seen else None
