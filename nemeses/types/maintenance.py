@@ -196,6 +196,6 @@ FAMILY = Family(
     words=Words(_phrase, _observed, rank=92),
     shrinking=Shrinking(pinned=_pinned),
     evidence="the node completed an operation",
-    details="The [client file](client-reference.md#maintenance) names the operations. They run throughout the run, also "
-    "during other faults. An operation that fails is no anomaly, and a node may be slow meanwhile.",
+    details="The [client file](client-reference.md#maintenance) names the operations. They run throughout the run, "
+    "also during other faults. An operation that fails is no anomaly, and a node may be slow meanwhile.",
 )

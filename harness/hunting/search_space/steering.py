@@ -48,7 +48,7 @@ WORKLOAD, SETTING, OPERATION = "the workload ", "the setting ", "the maintenance
 """An ingredient is its name in the summary. Those that are no faults begin like this."""
 
 
-class _Run(NamedTuple):
+class _Observed(NamedTuple):
     ingredients: frozenset[str]
     suspects: Mapping[str, frozenset[str]]
     """the key of each of its failures -> the ingredients that may have caused it"""
@@ -137,7 +137,7 @@ class Steering:
     ) -> None:
         self._accepted = dict(accepted)
         self._usual_one_in = usual_one_in
-        self._runs: deque[_Run] = deque(maxlen=RECENT_RUNS)
+        self._runs: deque[_Observed] = deque(maxlen=RECENT_RUNS)
         self._operations: set[str] = set()
 
     def is_usual(self, number: int) -> bool:
@@ -165,12 +165,12 @@ class Steering:
                 name = type_of(fault.family, fault.shape, fault.parameters)
                 by_type.setdefault(name, set()).update(_of_fault(fault))
         suspects = {failure.key: self._suspects(failure, by_type) for failure in failures}
-        self._runs.append(_Run(frozenset().union(*by_type.values()), suspects))
+        self._runs.append(_Observed(frozenset().union(*by_type.values()), suspects))
 
     def observe_named(self, ingredients: Iterable[str], failures: Iterable[Identity]) -> None:
         """Note a run whose ingredients the caller has named."""
         named = frozenset(ingredients)
-        self._runs.append(_Run(named, {failure.key: named for failure in failures}))
+        self._runs.append(_Observed(named, {failure.key: named for failure in failures}))
 
     def _suspects(self, failure: Identity, by_type: Mapping[str, set[str]]) -> frozenset[str]:
         """Return the ingredients that preceded a failure, or only those that it is known to need."""
@@ -235,7 +235,7 @@ def in_words(ingredients: Sequence[str]) -> str:
     return listing(names, len(names))
 
 
-def _ranked(key: str, runs: Sequence[_Run], recurrences: int) -> list[str]:
+def _ranked(key: str, runs: Sequence[_Observed], recurrences: int) -> list[str]:
     """Return a failure's possible triggers by Ochiai's coefficient, as in spectrum-based fault localization.
 
     Of two that fit equally well, the one that leaves out less comes first.
