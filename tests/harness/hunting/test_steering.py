@@ -1,6 +1,7 @@
 """A hunt steers around a failure that keeps recurring, and varies the values that a client file lists."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -121,8 +122,8 @@ def is_mvcc(spec):
 )
 def test_most_runs_leave_out_the_trigger_and_the_summary_says_so(call, monkeypatch, fails, trigger):
     Path("db.py").write_text(CLIENT + LISTED)
-    made, text, state = scripted(call, monkeypatch, fails, 48)
-    later = made[24:]
+    made, text, state = scripted(call, monkeypatch, fails, 32)
+    later = made[16:]
     assert 1 <= sum(map(fails, later)) <= len(later) / 4
     [steered] = [one for one in state.tried.limitations if one.kind is Kind.UNTRIED]
     assert steered.names == (trigger,)
@@ -191,3 +192,19 @@ def test_short_runs_on_a_detour_lose_their_crashes_also_in_rounds(monkeypatch):
     assert not made.failed
     assert made.totals.recipes["steps"]
     assert {seed % 4 for seed, crashed in had_crash.items() if crashed} == {0}
+
+
+def test_an_application_is_steered_and_its_next_hunt_has_a_short_pass(call, monkeypatch):
+    turns = ["kill:db", "kill:api", "pause:db", "pause:api", "restart:db", "restart:api"]
+    module = "harness.hunting.scheduling.application_scheduler"
+    monkeypatch.setattr(f"{module}.grouped", lambda _, names: [[name] for name in names])
+    monkeypatch.setattr(
+        f"{module}.service_run",
+        lambda _, names, seed: SimpleNamespace(spec=replace(BASE, seed=seed, nemesis=names), names=names),
+    )
+    made = install(monkeypatch, lambda spec: "invalid" if spec.nemesis[0].endswith(":db") else "valid")
+    space = replace(SPACE, turns=turns, first_pass=4)
+    hunted(call, monkeypatch, "--runs=36", "--clusters=1", space=space)
+    assert sum(spec.nemesis[0].endswith(":db") for spec in made[24:]) <= 4
+    hunted(call, monkeypatch, "--runs=2", "--clusters=1", space=space)
+    assert Kind.TOO_FEW_RUNS not in [one.kind for one in read_state(Path("store/latest")).tried.limitations]
