@@ -26,13 +26,9 @@ RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 
 STEPS_SIZE = "1440,860"
 ONLY_STEPS = "#tab=steps&split=0"
 RUN_SIZE, CAMPAIGN_SIZE = "1280,860", "1100,680"
-HUNTS = (
-    "--bug no-pre-vote --nemesis partition --first --seed 1 --jobs 1",
-    "--bug short-read-quorum --runs 0 --short-runs 60 --seed 1 --jobs 1",
-    "--system gossip --bug counts-twice --first --runs 0 --seed 1 --jobs 1",
-)
-ACCEPTED = "3008122"
-"""the failure of the first hunt"""
+HUNT = "hunt --system raft --bug no-pre-vote --nemesis partition --first --seed 1 --jobs 1"
+HUNTED = "3008122"
+"""the failure that this hunt finds"""
 FAILURES_SIZE = "1100,370"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
@@ -78,13 +74,23 @@ def readme_pictures(browser: str, directory: str) -> None:
 
 
 def failures_picture(browser: str, directory: str) -> None:
-    """Photograph the page of failures of a store in which hunts have found planted bugs, one of them accepted."""
-    project = Path(directory, "project")
+    """Photograph the page of failures, with one that is accepted, one that is fixed and one that is new."""
+    project = Path(directory, "example")
     project.mkdir()
-    for flags in HUNTS:
-        run([*SPLITBRAIN, "hunt", *flags.split(), "--store", "store"], str(project), code=1)
-    run([*SPLITBRAIN, "known", "accept", ACCEPTED, "--because", "RAFT-17", "--store", "store"], str(project))
-    run([*SPLITBRAIN, "export", "--artifact", "results", "--store", "store"], str(project))
+
+    def splitbrain(arguments: str, code: int = 0) -> None:
+        run([*SPLITBRAIN, *arguments.split()], str(project), code)
+
+    splitbrain("init --example")
+    splitbrain("run splitbrain/campaign.yaml --seeds 3", code=1)
+    [stale_read] = project.glob("store/known/*/*/")
+    service = project / "splitbrain" / "service.py"
+    service.write_text(service.read_text("utf-8").replace("READS = True", "READS = False"), "utf-8")
+    splitbrain(f"known verify {stale_read.name}")
+    splitbrain(HUNT, code=1)
+    splitbrain(f"known accept {HUNTED} --because RAFT-17")
+    splitbrain("hunt --system raft --bug short-read-quorum --runs 0 --short-runs 60 --seed 1", code=1)
+    splitbrain("export --artifact results")
     photograph(browser, project / "results/store/index.html", "failures.png", FAILURES_SIZE, directory)
 
 
