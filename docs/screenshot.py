@@ -1,9 +1,9 @@
 """Makes the pictures of the README and the manual, and saves them beside this file.
 
 python docs/screenshot.py                        # all of them
-python docs/screenshot.py --gate-store STORE     # only the walkthrough's, from a gate that has run
+python docs/screenshot.py --gate-store STORE     # only the gate's, from a gate that has run
 
-Another build may find another failing run, so compare docs/walkthrough.md with its new pictures.
+Another build may find another failing run, so compare docs/gate.md with its new pictures.
 On a busy machine, the browser can photograph a sequence diagram before it is drawn.
 """
 
@@ -21,7 +21,7 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parent
 PULL_REQUEST = "primary-backup-bug-duplicate-ack"
-GATE_SIZE, FAILURE_SIZE = "1100,610", "1280,800"
+GATE_SIZE = "1100,610"
 RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,860"
 ONLY_STEPS = "#tab=steps&split=0"
@@ -95,7 +95,7 @@ def failures_picture(browser: str, directory: str) -> None:
 
 
 def failed_gate(directory: str) -> Path:
-    """Gate the walkthrough's change in a clone of the last commit, and return the store."""
+    """Gate the change of docs/gate.md in a clone of the last commit, and return the store."""
     run(
         [
             sys.executable,
@@ -111,7 +111,7 @@ def failed_gate(directory: str) -> Path:
     return Path(directory, f"{PULL_REQUEST}-1")
 
 
-def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
+def gate_pictures(browser: str, store: Path, directory: str) -> None:
     """Photograph a failed gate's report, and that of its first failing run."""
     gate, page = store / "gate" / "latest", Path(directory, "page.html")
     sections = json.loads((gate / "gate.json").read_bytes())["sections"]
@@ -120,7 +120,6 @@ def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
         sys.exit(f"{gate}: this gate has no failing run")
     for source, picture, size, view in (
         (gate, "gate.png", GATE_SIZE, ""),
-        (Path(runs[0]), "gate-run.png", FAILURE_SIZE, ""),
         (Path(runs[0]), "gate-steps.png", STEPS_SIZE, ONLY_STEPS),
     ):
         # The pictures show the default store, and no path of this machine.
@@ -142,7 +141,7 @@ def main() -> None:
             readme_pictures(browser, directory)
             failures_picture(browser, directory)
             store = failed_gate(directory)
-        walkthrough_pictures(browser, store.resolve(), directory)
+        gate_pictures(browser, store.resolve(), directory)
 
 
 if __name__ == "__main__":

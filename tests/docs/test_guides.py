@@ -54,8 +54,7 @@ def test_the_campaign_with_groups(tmp_path, call):
 
 @pytest.mark.nightly
 @pytest.mark.needs("git")
-@pytest.mark.parametrize(("page", "commands"), [("gate.md", 3), ("walkthrough.md", 6)])
-def test_the_gate(tmp_path, monkeypatch, page, commands):
+def test_the_gate(tmp_path, monkeypatch):
     for name in (*PACKAGES, "benchmarks/pull_requests", "benchmarks/protocols"):
         shutil.copytree(
             pages.DOCS.parent / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__")
@@ -69,15 +68,13 @@ def test_the_gate(tmp_path, monkeypatch, page, commands):
         [sys.executable, "-c", "import nodes; print(nodes.__file__)"], text=True, cwd="/"
     )
     assert where.startswith(str(tmp_path)), "the gate must test the copy"
-    assert pages.follow(page, tmp_path) == commands
+    assert pages.follow("gate.md", tmp_path) == 6
 
 
-def test_the_line_that_the_guide_of_the_gate_edits_exists():
-    edit = next(line for line in pages.commands("gate.md") if line.startswith("sed "))
-    edited = subprocess.check_output(
-        ["sh", "-c", edit.replace(" -i ", " ")], cwd=pages.DOCS.parent, text=True
-    )
-    assert edited != (pages.DOCS.parent / edit.split()[-1]).read_text(encoding="utf-8")
+@pytest.mark.needs("git")
+def test_the_patch_of_the_gates_guide_applies():
+    command = next(line for line in pages.commands("gate.md") if line.startswith("git apply "))
+    subprocess.run([*command.split(), "--check"], cwd=pages.DOCS.parent, check=True)
 
 
 @pytest.mark.parametrize(
