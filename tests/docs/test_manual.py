@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 from harness.running.clients.caller import DEFINITE
 from nodes import kernel
@@ -16,6 +17,12 @@ COMMIT = re.compile(
     r"(?<![\w/.-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}\b"
 )
 HARDWARE = re.compile(r"load average|EPYC|x86-64 cores")
+GENERATED = {f"{name}-reference.md" for name in ("checker", "fault", "run", "system", "workload")}
+"""the pages that ``make reference`` writes"""
+
+
+def words_in(names: Iterable[str]) -> int:
+    return sum(len(pages.text(name).split()) for name in names)
 
 
 def test_the_error_codes_are_those_of_the_nodes():
@@ -40,10 +47,22 @@ def test_the_readme_is_short():
     assert len(pages.text("../README.md").splitlines()) < 100
 
 
+def test_the_readme_and_the_guide_are_short():
+    """The guide is the first row of the README's table of pages. Move what few users need to another page."""
+    [row] = re.findall(r"(?m)^\| Guide \|.*", pages.text("../README.md"))
+    guide = re.findall(r"\(docs/([\w-]+\.md)\)", row)
+    assert 0 < len(guide) <= 8
+    assert words_in(["../README.md", *guide]) <= 12_000
+
+
+def test_the_whole_manual_is_short():
+    """Leave things out, or move a maintainer's rules beside their code."""
+    assert words_in(page.name for page in pages.DOCS.glob("*.md") if page.name not in GENERATED) <= 55_000
+
+
 def test_the_hand_written_reference_pages_are_short():
-    """Leave things out, or move a maintainer's rules beside their code. Tutorials and guides have no limit."""
     names = ("api", "commands", "errors", "formats", "measurements", "stability")
-    assert sum(len(pages.text(f"{name}.md").split()) for name in names) < 7_000
+    assert words_in(f"{name}.md" for name in names) < 7_000
 
 
 def test_each_earlier_version_names_its_commit():
