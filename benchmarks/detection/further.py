@@ -36,7 +36,7 @@ import psutil
 
 from benchmarks.earlier import ROOT
 
-SYSTEMS = ("restarts", "transactions", "ledger")
+SYSTEMS = ("restarts", "registers", "ledger")
 REAL = "ledger"
 SOURCES = ("benchmarks/two_bugs/*.py", "benchmarks/protocols/chain.py", "examples/caspaxos.py")
 SLOWDOWN_MAX, REACH_MIN = 2.0, 0.9

@@ -1,4 +1,4 @@
-"""Chain replication with a deep bug that needs a power loss and a long lease, and a shallow one in some requests."""
+"""Chain replication with a deep bug that needs a power loss and a long lease, and a shallow one in registers."""
 
 import os
 
@@ -16,7 +16,7 @@ class Buggy(ForwardBeforeSync):
 
     def handle(self, event, now):
         if "shallow" in os.environ["BUGS"] and isinstance(event, Request):
-            assert event.body.get("type") not in ("txn", "add"), "cannot order this request"
+            assert event.body.get("type") not in ("write", "cas"), "cannot order this request"
         return super().handle(event, now)
 
 
