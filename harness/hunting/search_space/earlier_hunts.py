@@ -102,10 +102,12 @@ class EarlierHunts:
 def short_pass[Run](runs: Sequence[Run], passes: Callable[[Run], int], always: int = 0) -> list[Run]:
     """Return the runs that a first pass needs, given how often earlier hunts have made each.
 
-    These are the first ``always``, and those that no hunt has made, or else the least tried one.
+    These are the first ``always``, and those that no hunt has made, or else the least tried one. The untried runs
+    come first, so that even hunts with time for only one or two get further.
     """
     rest = runs[always:]
-    return [*runs[:always], *([run for run in rest if not passes(run)] or sorted(rest, key=passes)[:1])]
+    needed = [*runs[:always], *([run for run in rest if not passes(run)] or sorted(rest, key=passes)[:1])]
+    return sorted(needed, key=lambda run: passes(run) > 0)
 
 
 def _files(directory: Path) -> list[Path]:

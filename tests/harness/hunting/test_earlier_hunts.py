@@ -69,6 +69,10 @@ def test_hunts_that_are_too_short_for_the_first_pass_complete_it_together(night)
     assert [night(8)[0] for _ in range(2)] == [2, 0]
 
 
+def test_hunts_of_one_run_each_get_further(night):
+    assert len({of_recipe(night(1)[3], "first-pass")[0] for _ in range(3)}) == 3
+
+
 def test_a_sweep_learns_of_earlier_crashes_which_its_own_coverage_omits(night):
     add("1", points=[TallyLine(*POINT), CRASH])
     _, _, state, _ = night(1)
