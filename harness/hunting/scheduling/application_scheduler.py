@@ -52,9 +52,11 @@ class ApplicationScheduler(Scheduler):
         def passes(turns: list[str]) -> int:
             return min(prepared.earlier.tries[PASSED, turn] for turn in turns)
 
-        self._unfinished = short_pass(grouped(space, space.turns[: space.first_pass]), passes, always=1)
+        whole_pass = grouped(space, space.turns[: space.first_pass])
+        self._unfinished = short_pass(whole_pass, passes, always=1)
         """the faults of each run of the first pass that has not ended"""
-        later = grouped(space, space.turns[space.first_pass :])
+        put_off = [names for names in whole_pass if names not in self._unfinished]
+        later = [*put_off, *grouped(space, space.turns[space.first_pass :])]
         self._waiting = [*self._unfinished, *sorted(later, key=passes)]
         self._first_pass_faults = sum(map(len, self._unfinished))
         self._undecided = UndecidedRuns()

@@ -106,7 +106,7 @@ class RealScheduler(Scheduler):
         if bounds.runs is not None:
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
         self._first_pass = first_pass.FirstPassProgress(
-            self.space, self._state.waiting, prepared.earlier.tries
+            self.space, self._state.waiting, prepared.earlier.tries, self._share_of_hunt
         )
         self._undecided = UndecidedRuns()
         self._listed_values = ListedValues(self.space)
@@ -209,6 +209,12 @@ class RealScheduler(Scheduler):
         """Estimate the time for the runs of the first pass that have not begun."""
         total_s = sum(self.expected_s(spec) for spec in self._specs_of(self._state.waiting))
         return total_s / self._clusters
+
+    def _share_of_hunt(self, run: PassRun) -> float:
+        """Estimate how much of the hunt's time a run of the first pass takes, or of its runs if that is more."""
+        run_s = self.expected_s(first_pass.spec_of(self.space, run, self._next_seed))
+        share_of_time = run_s / self._clusters / max(1.0, self._bounds.seconds)
+        return max(share_of_time, 1 / self._bounds.runs if self._bounds.runs else 0.0)
 
     def _specs_of(self, runs: Sequence[PassRun]) -> list[RunSpec]:
         return [first_pass.spec_of(self.space, run, self._next_seed) for run in runs]

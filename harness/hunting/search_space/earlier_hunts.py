@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from hashlib import sha256
+from itertools import accumulate
 from pathlib import Path
 from typing import Literal
 
@@ -31,6 +32,11 @@ Tries = Counter[tuple[str, ...]]
 RUNS, EFFECT, VARIANT, PAIR, PASSED, RECIPE = "runs", "effect", "variant", "pair", "passed", "recipe"
 """all runs, a variant that took effect, one that was planned (also at a role), a pair of faults, a workload and a
 fault of a finished run of the first pass, and the runs of a recipe"""
+REPEATED_SHARE = 0.05
+"""A short pass may spend this share of the hunt on the fault types of earlier passes, and as much on their workloads.
+
+The system may have changed since, so a long hunt keeps its whole pass.
+"""
 HUNTS_MAX = 365
 """Older files are deleted, and with them the crash points of old versions."""
 
@@ -99,14 +105,22 @@ class EarlierHunts:
         return totals if self.hunts else None
 
 
-def short_pass[Run](runs: Sequence[Run], passes: Callable[[Run], int], always: int = 0) -> list[Run]:
+def short_pass[Run](
+    runs: Sequence[Run],
+    passes: Callable[[Run], int],
+    always: int = 0,
+    share: Callable[[Run], float] = lambda _: 1.0,
+) -> list[Run]:
     """Return the runs that a first pass needs, given how often earlier hunts have made each.
 
-    These are the first ``always``, and those that no hunt has made, or else the least tried one. The untried runs
-    come first, so that even hunts with time for only one or two get further.
+    These are the first ``always``, those that no hunt has made, and the least tried of the others: at least one, and
+    as many as fit, given the ``share`` of the hunt that each takes. The untried runs come first, so that even hunts
+    with time for only one or two get further.
     """
-    rest = runs[always:]
-    needed = [*runs[:always], *([run for run in rest if not passes(run)] or sorted(rest, key=passes)[:1])]
+    untried = [run for run in runs[always:] if not passes(run)]
+    tried = sorted(filter(passes, runs[always:]), key=passes)
+    fitting = sum(total <= REPEATED_SHARE for total in accumulate(map(share, tried)))
+    needed = [*runs[:always], *untried, *tried[: max(1, fitting)]]
     return sorted(needed, key=lambda run: passes(run) > 0)
 
 

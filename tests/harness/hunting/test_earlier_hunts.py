@@ -3,15 +3,20 @@
 import shutil
 from collections import Counter
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.runner import read_state
+from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.preparing.workload_trials import Trials
 from harness.hunting.recipes.real import first_pass, sweeps
+from harness.hunting.scheduling.real_scheduler import RealScheduler
+from harness.hunting.scheduling.scheduler import Bounds
 from harness.hunting.search_space import earlier_hunts
-from harness.hunting.search_space.earlier_hunts import PASSED, VARIANT, EarlierHunts
+from harness.hunting.search_space.earlier_hunts import PASSED, VARIANT, EarlierHunts, short_pass
 from harness.planning.random_streams import Streams
 from harness.running.faults.crash_point_counts import PointTally, TallyLine, tally_file
 from harness.storage.marker import foreign_entry
@@ -67,6 +72,18 @@ def test_the_second_hunt_has_a_short_pass_and_the_totals(night):
 
 def test_hunts_that_are_too_short_for_the_first_pass_complete_it_together(night):
     assert [night(8)[0] for _ in range(2)] == [2, 0]
+
+
+def test_a_long_hunt_keeps_its_whole_pass(night):
+    whole = of_recipe(night(18)[3], "first-pass")
+    prepared = Prepared(WIDE, Trials(pending=[]), earlier=EarlierHunts.read(STORE, BASE))
+    scheduler = RealScheduler(prepared, 1, Bounds(3600.0, clusters=2), Mock())
+    assert len(scheduler._first_pass.unfinished) == len(whole)
+
+
+def test_a_run_that_no_hunt_can_make_does_not_stop_the_others_from_taking_turns():
+    passes = {"severe": 9, "impossible": 0, "often": 3, "seldom": 2}
+    assert short_pass(list(passes), passes.get, always=1) == ["impossible", "severe", "seldom"]
 
 
 def test_hunts_of_one_run_each_get_further(night):

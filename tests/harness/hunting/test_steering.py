@@ -208,3 +208,6 @@ def test_an_application_is_steered_and_its_next_hunt_has_a_short_pass(call, monk
     assert sum(spec.nemesis[0].endswith(":db") for spec in made[24:]) <= 4
     hunted(call, monkeypatch, "--runs=2", "--clusters=1", space=space)
     assert Kind.TOO_FEW_RUNS not in [one.kind for one in read_state(Path("store/latest")).tried.limitations]
+    made.clear()
+    hunted(call, monkeypatch, "--runs=6", "--clusters=1", space=space)
+    assert {spec.nemesis[0] for spec in made[-6:]} == set(turns)

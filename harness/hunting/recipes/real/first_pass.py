@@ -3,7 +3,7 @@
 Several faults share a run. Each waits until the cluster acknowledges writes again, so the run needs no margins.
 Crashes come first in a run, because a restart would revive a node that an earlier fault has left stuck.
 
-After earlier hunts, the pass is short: it repeats only its most severe runs, and one of the others in turn.
+After earlier hunts, the pass is short: it repeats only its most severe runs, and some of the others in turn.
 """
 
 from __future__ import annotations
@@ -79,15 +79,25 @@ fit on the machine."""
 
 
 class FirstPassProgress:
-    """How far a hunt has got with its first pass. It keeps the runs that have not begun in ``waiting``."""
+    """How far a hunt has got with its first pass. It keeps the runs that have not begun in ``waiting``.
 
-    def __init__(self, space: SearchSpace, waiting: list[PassRun], earlier: Tries | None = None) -> None:
+    ``share`` returns how much of the hunt a run takes.
+    """
+
+    def __init__(
+        self,
+        space: SearchSpace,
+        waiting: list[PassRun],
+        earlier: Tries | None = None,
+        share: Callable[[PassRun], float] = lambda _: 1.0,
+    ) -> None:
         self.tried = 0
         """the number of faults in the runs that have ended"""
         self._earlier = earlier if earlier and not space.nemesis else Counter()
+        self._share = share
         runs = fault_runs(space)
         self._waiting = waiting
-        self._waiting += short_pass(runs, self._passes, ALWAYS_RUNS)
+        self._waiting += short_pass(runs, self._passes, ALWAYS_RUNS, self._share)
         self._workloads = {run.workload for run in runs}
         self._running: dict[int, PassRun] = {}
         self.add_workloads(space)
@@ -99,7 +109,7 @@ class FirstPassProgress:
     def add_workloads(self, space: SearchSpace) -> None:
         """Add a run for each workload that has none yet."""
         runs = workload_runs(space, [name for name in space.workloads if name not in self._workloads])
-        self._waiting += short_pass(runs, self._passes)
+        self._waiting += short_pass(runs, self._passes, share=self._share)
         self._workloads.update(space.workloads)
 
     def _passes(self, run: PassRun) -> int:
