@@ -62,6 +62,8 @@ class RealState:
     """the fault types under which the system has not started yet"""
     is_saturated: bool = False
     """whether there is no room for a run that takes all the CPU that it gets, as when one is under way"""
+    has_one_cluster: bool = False
+    """whether no cluster may run beside another"""
     load_runs_max: float = math.inf
     spare_s: Callable[[RunSpec], float] = lambda _: math.inf
     """returns the time that the hunt would have left after a run; negative if it would not end in time"""

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from checkers.history import read
 from harness.campaigns.failures.reruns import families
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.executing.capacity import saturates
+from harness.executing.capacity import UNLIMITED_RATE, saturates
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job, JobError
 from harness.executing.planned_run import Planned
@@ -92,9 +92,9 @@ class RealScheduler(Scheduler):
         self._overheads_s: deque[float] = deque(maxlen=guest_runs.RECENT)
         """Recent runs spent these times outside their main phases."""
         self._runs_by_workload: Counter[tuple[str, bool]] = Counter()
-        """This counts the runs by their workload and by whether they saturate the machine.
+        """This counts the runs by their workload and by whether their rate is unlimited.
 
-        The count selects a run's level of contention. Saturating runs count apart, so that they get every level.
+        The count selects a run's level of contention. Runs under full load count apart, so that they get every level.
         """
         self._maintenance = MaintenanceTurns()
         self._state = RealState(
@@ -177,6 +177,7 @@ class RealScheduler(Scheduler):
         state = self._state
         state.barred = self._startup_faults.barred()
         state.is_saturated = self.admission.is_saturated or not self._goal.may_saturate()
+        state.has_one_cluster = self.admission.most(self.space.base) == 1
         state.spare_s = lambda spec: room_s - self.expected_s(spec)
         is_limited_by_time = self._bounds.runs is None
         state.has_spare_time = (
@@ -249,7 +250,7 @@ class RealScheduler(Scheduler):
         """Note what a run covers and what it costs, so that later runs choose something else."""
         spec = run.spec
         state = self._state
-        self._runs_by_workload[spec.workload, saturates(spec)] += 1
+        self._runs_by_workload[spec.workload, spec.rate >= UNLIMITED_RATE] += 1
         state.workloads[run.recipe].append(spec.workload)
         state.variants.update(spec.disturbances(), first_pass.aimed_variants(self.space, spec))
         self._spent_s_by_run[run.number] = state.spent_s
@@ -269,7 +270,7 @@ class RealScheduler(Scheduler):
     def _with_final_settings(self, run: Generated, room_s: float, detour: Detour = NO_DETOUR) -> Generated:
         """Choose a new run's settings, keys and maintenance, and give it the time that the system needs."""
         recipe, spec = run.recipe, self._listed_values.added_to(run.spec, detour)
-        earlier_runs = self._runs_by_workload[spec.workload, saturates(spec)]
+        earlier_runs = self._runs_by_workload[spec.workload, spec.rate >= UNLIMITED_RATE]
         spec = load.contended(spec, self._seed, earlier_runs)
         spec = guest_runs.paced(self.space, spec)
         has_upgrade = any(is_upgrade(name) for name in spec.disturbances())

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from checkers.registry import describe
-from harness.executing.capacity import UNLIMITED_RATE, Machine, is_observable, most_clusters
+from harness.executing.capacity import UNLIMITED_RATE, Machine
 from harness.hunting.search_space.space import LIVE_NODES, SearchSpace
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import BUSY_PERCENT
@@ -77,9 +77,8 @@ def sized_to_machine(space: SearchSpace, spec: RunSpec) -> RunSpec:
     Between its rests, it has as many requests at once as ever, whereas at a lower rate hardly any would overlap.
     A race is found in proportion to the requests, so the run is lengthened by its rests.
     """
-    runs_alone = most_clusters(spec, space.system) == 1 or not is_observable(spec)
     cores = Machine.cores()
-    if runs_alone or cores >= STEADY_CORES:
+    if cores >= STEADY_CORES:
         return spec
     fitting_percent = max(BUSY_PERCENT_MIN, int(100 * cores / STEADY_CORES))
     spec = replace(spec, options={BUSY_PERCENT.name: fitting_percent, **spec.options})

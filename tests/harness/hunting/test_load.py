@@ -21,10 +21,10 @@ from workloads.keys import Keys
 
 @pytest.fixture
 def runs(call, monkeypatch):
-    def run(*flags, space=SPACE):
+    def run(*flags, space=SPACE, clusters=1):
         side_by_side(monkeypatch)
         made = install(monkeypatch, lambda _: "valid")
-        code, out = hunted(call, monkeypatch, "--clusters", "1", *flags, space=space)
+        code, out = hunted(call, monkeypatch, f"--clusters={clusters}", *flags, space=space)
         assert code == 0, out
         return made
 
@@ -76,10 +76,15 @@ def test_skew_favors_the_first_keys():
     assert share_of_first(3) > 2 * share_of_first(0)
 
 
-@pytest.mark.parametrize(("cores", "busy_percent"), [(1, 33), (3, 50), (8, 100)])
-def test_later_load_runs_rest_on_a_small_machine_and_last_longer(runs, monkeypatch, cores, busy_percent):
+@pytest.mark.parametrize(
+    ("cores", "clusters", "busy_percent"), [(1, 2, 33), (3, 2, 50), (8, 2, 100), (1, 1, 100)]
+)
+def test_later_load_runs_rest_beside_others_on_a_small_machine(
+    runs, monkeypatch, cores, clusters, busy_percent
+):
     monkeypatch.setattr(Machine, "cores", staticmethod(lambda: cores))
-    first, *later = (spec for spec in runs("--runs", "16") if not spec.disturbances())
+    made = sorted(runs("--runs", "16", clusters=clusters), key=lambda spec: spec.seed)
+    first, *later = (spec for spec in made if not spec.disturbances())
     assert saturates(first)
     assert {BUSY_PERCENT.of(spec) for spec in later} == {busy_percent}
     assert {saturates(spec) for spec in later} == {busy_percent == 100}

@@ -90,7 +90,8 @@ def _load_run(draft: Draft, _: Stream) -> RunSpec:
     A later one could do so only by starving the other clusters, or by waiting until they have all ended.
     """
     spec = load.load_run(draft.space, draft.streams.seed, *_next_load(draft))
-    return load.sized_to_machine(draft.space, spec) if draft.hunt.runs[load.LOAD] else spec
+    has_machine = draft.hunt.has_one_cluster or not draft.hunt.runs[load.LOAD]
+    return spec if has_machine else load.sized_to_machine(draft.space, spec)
 
 
 def _next_load(draft: Draft) -> tuple[str, float]:
