@@ -19,7 +19,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from harness.comparing.significance import fisher
-from harness.diagnosis.fault_types import types_in
+from harness.diagnosis.fault_types import is_setting, types_in
 from harness.diagnosis.identity import Identity
 from harness.failures.needs import NeedsSearch, split_off
 from harness.failures.record import Record, implied_by
@@ -432,4 +432,5 @@ def _before(spec: RunSpec, failure: Identity) -> RunSpec:
     """Return a run without the types of faults that began only after a failure, and so cannot have caused it."""
     if spec.nemesis and spec.heal == "all":
         spec = replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults)
-    return with_only(spec, failure.faults) if set(failure.faults) <= set(types_in(spec.faults)) else spec
+    types = {name for name in failure.faults if not is_setting(name)}
+    return with_only(spec, types) if types <= set(types_in(spec.faults)) else spec

@@ -5,6 +5,7 @@ Only planning and the environments know which of these a run has. The rest of th
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from types import NoneType
@@ -201,13 +202,20 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
 
 def _listed_values(settings: Mapping[str, Any]) -> dict[str, tuple[Any, ...]]:
     """Return the settings that have a list in place of a description. Raises ValueError."""
-    listed = {name: values for name, values in settings.items() if isinstance(values, list | tuple)}
+    listed = {
+        name: values for name, values in settings.items() if isinstance(values, list | tuple | set | range)
+    }
     for name, values in listed.items():
-        if not values or not all(type(value) in (str, int, float, bool, NoneType) for value in values):
+        if not (isinstance(values, list | tuple) and values and all(map(_is_plain, values))):
             raise ValueError(
                 f"settings: {name}: expected a list of texts, numbers or booleans, got {values!r}"
             )
     return {name: tuple(values) for name, values in listed.items()}
+
+
+def _is_plain(value: object) -> bool:
+    """Return whether a value survives JSON, which has no infinity."""
+    return math.isfinite(value) if type(value) is float else type(value) in (str, int, bool, NoneType)
 
 
 def of_client_file(adapter: ClientFileAdapter) -> SystemUnderTest:

@@ -98,7 +98,7 @@ FORMS = {
     **{hook: _hook(hook) for hook in HOOKS},
     "settings": Form(
         "a mapping of setting names to descriptions or lists of values",
-        lambda value: isinstance(value, Mapping),
+        lambda value: isinstance(value, Mapping) and _are_names(list(value)),
     ),
     "unknown_errors": Form("exception classes, such as (pymysql.MySQLError,)", _are_exceptions),
     "groups": Form("a list of splitbrain.Group", lambda value: isinstance(value, list | tuple)),

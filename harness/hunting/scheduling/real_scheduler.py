@@ -19,6 +19,7 @@ from harness.executing.capacity import UNLIMITED_RATE, saturates
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job, JobError
 from harness.executing.planned_run import Planned
+from harness.failures.systems import config_of
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing import large_value_trial
 from harness.hunting.preparing.preparation import Prepared, trial_lines
@@ -355,6 +356,7 @@ class RealScheduler(Scheduler):
             planned=[*job.spec.disturbances(), *aimed], effective=[*effective_variants, *effective_aimed]
         )
         if is_decided(entry):
+            self._listed_values.note_checked(self.space.system.with_first_values(config_of(job.spec)))
             self._tries[RECIPE, job.planned.recipe] += 1
             self._tries.update(
                 (VARIANT, name) for name in {*job.spec.disturbances(), *aimed, *effective_variants}

@@ -28,6 +28,7 @@ class ListedValues:
         }
         self._runs: Counter[tuple[str, str]] = Counter()
         """This counts the runs with each pair of values. A value is also paired with itself."""
+        self._checked: set[str] = set()
 
     def added_to(self, spec: RunSpec, detour: Detour) -> RunSpec:
         """Count a new run, and return it with its values. It states only those that are not the first."""
@@ -43,9 +44,13 @@ class ListedValues:
                 config[name] = by_words[least_tried]
         return replace(spec, options=spec.options | {"config": config}) if config else spec
 
+    def note_checked(self, config: dict[str, Any]) -> None:
+        """Note all the settings of a run that has a verdict."""
+        self._checked.update(setting_in_words(name, value) for name, value in config.items())
+
     def untried(self) -> list[str]:
         listed = (setting_in_words(name, value) for name, values in self._listed.items() for value in values)
-        return [setting for setting in listed if not self._runs[setting, setting]]
+        return [setting for setting in listed if setting not in self._checked]
 
 
 def default_settings(system: System) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from harness.diagnosis.identity import Identity
 from harness.errors import UsageError
 from harness.failures.systems import config_of, system_of
 from harness.failures.varied_schedules import with_schedule
+from harness.gating import attribution
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE, due_runs
@@ -149,6 +150,13 @@ def test_a_listed_value_that_no_run_had_is_named(call, monkeypatch):
     assert note.count("size=") == 1
 
 
+def test_a_listed_value_whose_runs_had_no_verdict_is_named(call, monkeypatch):
+    Path("db.py").write_text(CLIENT + LISTED)
+    install(monkeypatch, lambda spec: "unknown" if is_mvcc(spec) else "valid")
+    hunted(call, monkeypatch, "--runs=4", "--clusters=1")
+    assert any("mode=mvcc" in line for line in read_state(Path("store/latest")).tried.unreached)
+
+
 def test_a_stated_setting_is_not_varied(call, monkeypatch):
     Path("db.py").write_text(CLIENT + LISTED)
     made = install(monkeypatch, lambda _: "valid")
@@ -157,11 +165,23 @@ def test_a_stated_setting_is_not_varied(call, monkeypatch):
     assert {config_of(spec)["mode"] for spec in made} == {"other"}
 
 
-@pytest.mark.parametrize("values", ["[]", "[{}]"])
+@pytest.mark.parametrize("values", ["[]", "[{}]", "{1, 2}", "range(3)", "[1.0, float('inf')]"])
 def test_a_list_of_settings_needs_plain_values(values):
     Path("db.py").write_text(CLIENT + f'settings = {{"mode": {values}}}')
     with pytest.raises(UsageError, match="mode: expected a list"):
         make_plan(BASE)
+
+
+def test_the_name_of_a_setting_is_text():
+    Path("db.py").write_text(CLIENT + "settings = {1: [1, 2]}")
+    with pytest.raises(UsageError, match="setting names"):
+        make_plan(BASE)
+
+
+def test_a_gate_repeats_a_failure_with_its_setting_but_without_later_faults():
+    spec = replace(BOTH, options={"config": {"mode": "mvcc"}})
+    repeated = attribution._before(spec, Identity("set:lost", faults=("mode=mvcc", "pause")))
+    assert (types_in(repeated.faults), config_of(repeated)) == (["pause"], {"mode": "mvcc"})
 
 
 def test_each_recipe_gives_valid_runs_on_any_detour():
