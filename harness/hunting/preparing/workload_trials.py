@@ -127,14 +127,14 @@ def try_on_one_cluster(
             files = _data_files(base, Path(folder))
             reason, results = await outcome(planned, cluster, recorder)
             crash = crash_in(cluster, planned.sut)
+            is_first = planned is plans[0]
+            if _has_failed(planned, reason, results, crash):
+                failures.append(
+                    _observed_failure(base, planned, recorder.ops, results, crash, is_first=is_first)
+                )
+                trials.observed_failures.append(failures[-1])
             if not reason:
                 trials.wrote_files |= _data_files(base, Path(folder)) != files
-                if merge(results) == "invalid" or crash:
-                    is_first = planned is plans[0]
-                    failures.append(
-                        _observed_failure(base, planned, recorder.ops, results, crash, is_first=is_first)
-                    )
-                    trials.observed_failures.append(failures[-1])
                 if never_served(recorder.ops):
                     trials.unserved.append(workload)
                 if merge(results) == "unknown":
@@ -147,7 +147,7 @@ def try_on_one_cluster(
                 if crash or (finish is not None and await finish(planned, cluster)):
                     return
                 continue
-            if planned is plans[0]:
+            if is_first:
                 trials.left_out[trials.pending.pop(0)] = crash or reason
             if not (trials.starts_slowly and all(map(cluster.up, cluster.nodes))):
                 return
@@ -222,6 +222,16 @@ def trial_of(base: RunSpec, workload: str) -> RunSpec:
         recovery_s=None,
         options={**base.options, "agree_s": TRIAL_S, **(BRIEF_CHECKS if base.functions else {})},
     )
+
+
+def _has_failed(trial: Plan, reason: str, results: list[Result], crash: str) -> bool:
+    """Return whether a trial shows a failure, even if there is a ``reason`` why its workload cannot be used.
+
+    A program without a client may exit because it does not know the workload's requests.
+    """
+    if reason:
+        return bool(crash) and trial.sut.has_client
+    return bool(crash) or merge(results) == "invalid"
 
 
 def _observed_failure(

@@ -214,15 +214,15 @@ class Steering:
         return triggers if explained > unexplained and unexplained / (len(others) + 1) < rate / 2 else []
 
     def _can_leave_out(self, space: SearchSpace, ingredients: Collection[str]) -> bool:
-        """Return whether a lasting fault remains, and some run has done without these workloads and settings."""
+        """Return whether a workload and a lasting fault remain, and some run has done without this setup."""
         setup = [name for name in ingredients if name.startswith((WORKLOAD, SETTING))]
-        remaining = Detour({"": list(ingredients)}).narrowed(space).faults
+        remaining = Detour({"": list(ingredients)}).narrowed(space)
         has_fault = any(
             name not in nemeses.SIMULATED and not is_maintenance(name) and not is_upgrade(name)
-            for name in remaining
+            for name in remaining.faults
         )
         is_possible = any(run.ingredients.isdisjoint(setup) for run in self._runs)
-        return is_possible and (has_fault or remaining == space.faults)
+        return is_possible and bool(remaining.workloads) and (has_fault or remaining.faults == space.faults)
 
 
 def in_words(ingredients: Sequence[str]) -> str:

@@ -1,7 +1,9 @@
 """A hunt steers around a failure that keeps recurring, and varies the values that a client file lists."""
 
+import asyncio
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -13,6 +15,8 @@ from harness.errors import UsageError
 from harness.failures.systems import config_of, system_of
 from harness.failures.varied_schedules import with_schedule
 from harness.gating import attribution
+from harness.hunting.preparing import workload_trials
+from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE, due_runs
@@ -80,6 +84,27 @@ def test_a_fault_after_the_anomaly_is_no_trigger():
 
 def test_an_accepted_failure_is_avoided_at_once_by_what_it_needs():
     assert left_out([BOTH], steering=Steering({"set:lost": {"pause"}})) == {"pause:one"}
+
+
+def test_the_only_workload_is_never_left_out():
+    steering, space = Steering({"set:lost": None}), replace(WIDE, workloads=["g-set"])
+    steering.observe(space, run_with(workload="skipped"), [])
+    steering.observe(space, run_with(workload="g-set"), [Identity("set:lost")])
+    assert steering.detour(space).narrowed(space).workloads == ["g-set"]
+
+
+def test_a_crash_before_any_response_is_a_failure_of_the_preparation(monkeypatch):
+    def drive(*arguments):
+        asyncio.run(arguments[-1](AsyncMock()))
+        return {}
+
+    monkeypatch.setattr(type(make_plan(BASE).environment), "drive", drive)
+    monkeypatch.setattr(workload_trials, "outcome", AsyncMock(return_value=("no request succeeded", [])))
+    monkeypatch.setattr(workload_trials, "crash_in", lambda *_: "n0 exited")
+    trials = workload_trials.Trials(pending=["g-set"])
+    workload_trials.try_on_one_cluster(BASE, trials)
+    [failure] = trials.observed_failures
+    assert (failure.spec.workload, failure.is_proof, trials.served) == ("g-set", True, [])
 
 
 def test_one_maintenance_operation_is_left_out_and_the_others_go_on():
