@@ -145,9 +145,10 @@ class SimulatedScheduler(Scheduler):
         return None
 
     def _next_long_run(self) -> Planned:
-        """A stated number of long runs takes no detour, which would depend on how many of them run at once."""
+        """A detour depends on which runs have ended, so a hunt that states a number of runs takes none."""
         run = long_run(self.space, self._seed + self._long_begun)
-        detour = self._detour() if self._bounds.runs is None else NO_DETOUR
+        is_limited_by_time = self._bounds.runs is None and self._bounds.short_runs is None
+        detour = self._detour() if is_limited_by_time else NO_DETOUR
         steered = on_detour(self.space, detour, run, partial(long_run, self.space))
         if steered:
             self._left_out.update(detour.reasons)

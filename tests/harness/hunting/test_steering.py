@@ -21,6 +21,8 @@ from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE, due_runs
 from harness.hunting.recipes.recipe import Draft
+from harness.hunting.scheduling.scheduler import Bounds
+from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.space import search_space
 from harness.hunting.search_space.steering import Detour, Steering
 from harness.hunting.simulating import execute_short_runs
@@ -237,6 +239,15 @@ def test_short_runs_on_a_detour_lose_their_crashes_also_in_rounds(monkeypatch):
     assert not made.failed
     assert made.totals.recipes["steps"]
     assert {seed % 4 for seed, crashed in had_crash.items() if crashed} == {0}
+
+
+@pytest.mark.parametrize(("short_runs", "is_steered"), [(None, True), (10, False)])
+def test_long_runs_depend_only_on_the_seed_if_the_short_runs_are_stated(monkeypatch, short_runs, is_steered):
+    monkeypatch.setattr(Steering, "detour", lambda *_: Detour({"failure": ["kill"]}))
+    space = search_space(RunSpec(system="raft", recovery_s=1.0), ["register"])
+    scheduler = SimulatedScheduler(Prepared(space), 1, Bounds(60.0, short_runs=short_runs), Mock())
+    scheduler._next_long_run()
+    assert bool(scheduler._left_out) == is_steered
 
 
 def test_an_application_is_steered_and_its_next_hunt_has_a_short_pass(call, monkeypatch):
