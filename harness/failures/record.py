@@ -22,6 +22,7 @@ EXAMPLES_MAX = 12
 TREND_MAX = 100
 INCLUDE_A_KILL = frozenset({"kill", "power-loss", CRASH_POINT, "second-failure"})
 """A run with one of these faults has had a kill, which may have hit any crash point by chance."""
+INCLUDE_A_RESTART = frozenset({"kill", "recreate", "upgrade"})
 MISSED = 0.05
 """A failure counts as absent if so many runs of its reproducer have passed that this is the chance of missing it."""
 CLEARING_RUNS_MIN, CLEARING_RUNS_MAX = 3, 100_000
@@ -173,9 +174,12 @@ class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 
 def implied_by(faults: Collection[str]) -> set[str]:
-    """Return these types of faults, and those that they include."""
+    """Return these types of faults, and those that they include. A harsher way to stop a node includes a milder one.
+
+    A real cluster gets too few runs to show that for a rare failure.
+    """
     had = {*faults, "kill", CRASH_POINT} if INCLUDE_A_KILL.intersection(faults) else set(faults)
-    return had | {"restart"} if "upgrade" in had else had
+    return had | {"restart"} if INCLUDE_A_RESTART & had else had
 
 
 def failure_id(system: str, key: str, number: int = 1) -> str:

@@ -119,9 +119,15 @@ def test_a_run_that_found_the_failure_after_a_related_fault_is_an_experiment_too
 
 @pytest.mark.parametrize(
     ("needed", "had", "is_covered"),
-    [("crash-point", "kill", True), ("kill", "crash-point", True), ("power-loss", "crash-point", False)],
+    [
+        ("crash-point", "kill", True),
+        ("kill", "crash-point", True),
+        ("restart", "power-loss", True),
+        ("power-loss", "crash-point", False),
+        ("kill", "restart", False),
+    ],
 )
-def test_any_kill_may_hit_a_crash_point(needed, had, is_covered):
+def test_a_harsher_stop_includes_a_milder_one_and_any_kill_may_hit_a_crash_point(needed, had, is_covered):
     record = Record(id="1", title="Lost", system="raft", key=LOST, needs=[[needed]])
     assert record.can_follow([had]) is is_covered
 
