@@ -103,7 +103,7 @@ class AffectedProtocol:
     @property
     def shared(self) -> list[str]:
         """The names of the changed files whose new content the base's simulated runs may use."""
-        files = (*_shared_modules(self.edits), *self.data_files, *self.generator_inputs)
+        files: list[str | Path] = [*_shared_modules(self.edits), *self.data_files, *self.generator_inputs]
         return list(dict.fromkeys(Path(file).name for file in files))
 
 
