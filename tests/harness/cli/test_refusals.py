@@ -11,7 +11,7 @@ from tests.command_line import Call, refused
 FLAGS = [
     ([], ["no command given"]),
     (["tset"], ["tset", "test"]),
-    (["frobnicate"], ["frobnicate", "run, gate, hunt"]),
+    (["frobnicate"], ["frobnicate", "run, hunt, gate"]),
     (["cluster", "frobnicate"], ["frobnicate", "available commands: up, add, remove, replace, status"]),
     (["cluster", "up", "--nodes", "x"], ["cluster up: ", "--nodes"]),
     (["cluster"], ["Missing command", "available commands: up, add, remove, replace, status"]),
