@@ -84,6 +84,7 @@ def live_through_a_week(call, hunt, slip, old_bug, new_bug):
     assert [failure["returned"] for failure in failures(call, "fixed")] == [True]
 
 
+@pytest.mark.nightly
 def test_a_week_with_a_protocol(call, monkeypatch):
     monkeypatch.setattr("harness.hunting.scheduling.simulated_scheduler.RUNS_MIN", 5)
     start_protocol(call)

@@ -11,6 +11,7 @@ CHEAP = ("python-editable/source/broken", "python-plain/configuration/broken", "
 
 
 @pytest.mark.needs("git")
+@pytest.mark.nightly
 def test_broken_changes_are_stopped_and_a_harmless_one_passes(tmp_path_factory):
     directories = {name: tmp_path_factory.mktemp("cell") for name in CHEAP}
     with ThreadPoolExecutor(len(CHEAP)) as pool:  # a gate mostly waits
