@@ -21,7 +21,10 @@ BASE_CHECKS_SHARE = 0.6
 """If the change edits the checks, this share of the time for hunting goes to a hunt with the base's checks."""
 REPETITIONS_SHARE = 1 / 3
 REPETITIONS_MIN_S = 30.0
-"""All repetitions of failed runs together get this share, but at least this many seconds."""
+"""All repetitions of failed runs together get this share, but at least this many seconds.
+
+A comparison on which the verdict depends gets its first few rounds even so (attribution.py).
+"""
 QUESTION_S = 120.0
 """The base is asked for at most this long whether it has a failure."""
 
