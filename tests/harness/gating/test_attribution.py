@@ -301,6 +301,23 @@ def test_a_comparison_that_decides_the_verdict_gets_its_rounds_when_the_time_is_
     assert backend.runs[BASE] <= 5
 
 
+@pytest.mark.parametrize(("on_base", "verdict"), [("restart", "invalid"), ("kill", "valid")])
+def test_an_accepted_loss_after_a_restart_does_not_excuse_a_frequent_new_one_after_a_kill(on_base, verdict):
+    backend = Scripted(base=after(on_base), change=lambda _types: [LOST])
+    old = record(needs="restart")
+    old.reproducer = None
+    assert answer_to(gate(backend, old)).verdict == verdict
+
+
+def test_the_runs_of_a_stopped_change_cannot_widen_what_a_failure_needs():
+    old = replace(record("open", needs="power-loss"), needs=None)
+    attribution = gate(Scripted(change="L"), old)
+    assert answer_to(attribution).verdict == "invalid"
+    attribution.remember()
+    remembered = attribution.known.known.records[ID]
+    assert (remembered.failed_runs, remembered.examples) == (1, [])
+
+
 def test_one_failure_gets_two_minutes_and_all_get_a_third_of_the_budget():
     backend = Scripted()
     attribution = gate(backend, seconds=600)
