@@ -9,6 +9,8 @@ from __future__ import annotations
 import ctypes
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 DAC_OVERRIDE, SETPCAP, NET_ADMIN, SYS_ADMIN = 1, 8, 12, 21
 VERSION_3 = 0x20080522
@@ -68,3 +70,17 @@ def switch(*, privileged: bool) -> None:
         _prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, DAC_OVERRIDE)
         low.effective, high.effective = 1 << DAC_OVERRIDE, 0
         _call(_libc.capset, _header(), sets)
+
+
+@contextmanager
+def accessing_files_as(user: int) -> Iterator[None]:
+    """Give the calling thread a user's access to files.
+
+    ``os.seteuid`` changes all threads, and glibc aborts if one cannot follow, such as one that a test without
+    privileges has left.
+    """
+    before = _libc.setfsuid(user)
+    try:
+        yield
+    finally:
+        _libc.setfsuid(before)

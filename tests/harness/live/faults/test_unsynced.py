@@ -17,6 +17,7 @@ from harness.live.faults.real_files import BLOCK, PAGE
 from harness.live.faults.unsynced import FILES_MAX, PATH_MAX, Disk, Lost, LostFile
 from harness.planning.random_streams import Streams
 from tests.harness.live.faults.unsynced_files import fresh, put
+from tests.needs.privileges import accessing_files_as
 from tests.sample_size import sized
 
 GONE, SURVIVES = 2, 0
@@ -170,19 +171,18 @@ def test_a_full_journal_commits(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> 
 def test_an_ordinary_user_can_lose_a_protected_file(tmp_path: Path, mode: int) -> None:
     top = os.open(tmp_path, os.O_RDONLY)
     tmp_path.chmod(0o777)
-    os.seteuid(65534)
-    try:
+    with accessing_files_as(65534):
         disk = fresh(Path(f"/proc/self/fd/{top}"))
         disk.mkdir("objects", 0o755)
         fd = disk.open("objects/segment", os.O_WRONLY | os.O_CREAT, mode)
         disk.chmod("objects", 0o500)
+        with pytest.raises(PermissionError):
+            Path(f"/proc/self/fd/{top}/data/objects/other").touch()
         disk.sync_folder("objects")
         disk.write(fd, b"data", 0)
         disk.close(fd)
         assert disk.lose(Fates()).files == [LostFile("objects/segment", 4, 0)]
-    finally:
-        os.seteuid(0)
-        os.close(top)
+    os.close(top)
     modes = [(tmp_path / "data" / path).stat().st_mode & 0o777 for path in ("objects", "objects/segment")]
     assert modes == [0o500, mode]
 
