@@ -1,6 +1,6 @@
 """The CPU time that a default hunt takes to its first failure, beside that of an earlier release.
 
-    python -m benchmarks.detection.first_failure [CASE ...] [--commit c998dac2 | --checkout DIR]
+    python -m benchmarks.detection.first_failure [CASE ...] [--commit 5ff703be | --checkout DIR]
                                                  [--seconds 30] [--seeds 3]
 
 A case is a patch as in ``benchmarks/pull_requests/``, or a planted bug as ``SYSTEM:BUG``. The default is the patches
@@ -9,9 +9,9 @@ in ``benchmarks/unseen_bugs/second/``. ``--checkout`` names a compiled copy of t
 ``--versions`` chooses among ``earlier``, ``present`` and ``declared``, which is the present code with the
 declarations in ``benchmarks/declarations.py``. Each is compared with the first.
 
-Each hunt has one worker, and the clock stops when a run is found invalid. Start-up is given separately: the imports,
-those of every checker too, and the hunt's preparation. A version's time for a bug is the median over the seeds, so a
-bug counts as found if most seeds find it.
+Each hunt is a call of ``splitbrain.hunt``, which returns at its first failure. Start-up is given separately: the
+imports, those of every checker too. A version's time for a bug is the median over the seeds, so a bug counts as found
+if most seeds find it.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ def main() -> None:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("cases", nargs="*", metavar="CASE")
-    parser.add_argument("--commit", default="c998dac2")
+    parser.add_argument("--commit", default="5ff703be")
     parser.add_argument("--checkout", type=Path)
     parser.add_argument("--versions", nargs="+", choices=VERSIONS, default=VERSIONS[:2])
     parser.add_argument("--seconds", type=float, default=30)

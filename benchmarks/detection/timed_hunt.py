@@ -15,70 +15,33 @@ import signal
 import sys
 import tempfile
 import time
-from concurrent.futures import Future
-from contextlib import nullcontext
-from functools import partial
+from importlib import import_module
 from pathlib import Path
 from runpy import run_path
-from typing import Any, NoReturn
+from typing import NoReturn
 
-from harness.campaigns.jobs import Batch, Job, guarded, make
-from harness.hunting.scheduler import Bounds
-
+import splitbrain
 from checkers import registry
-from harness.hunting.orchestration import HuntObserver, HuntRequest, hunt
 from harness.planning.spec import RunSpec
-from harness.storage.store import Store
 
-UNLIMITED_S = 3_600
+UNLIMITED_MINUTES = 60
 
 
-class TimedWorker(nullcontext):
-    """A ``WorkerPool`` in this process, which it ends at the first failure or after ``limit_s`` of CPU time."""
+def timed_hunt(system: str, limit_s: float, start_s: float, **arguments: object) -> NoReturn:
+    """Hunt in this process, and end it at the first failure or after ``limit_s`` of CPU time."""
+    began_s = time.process_time()
 
-    def __init__(self, limit_s: float, imports_s: float) -> None:
-        super().__init__(self)
-        self._limit_s = limit_s
-        self._imports_s = imports_s
-        self._began_s = 0.0
-
-    def capacity(self) -> int:
-        return 1
-
-    def begin(self, job: Job | Batch) -> Future[Any]:
-        if not self._began_s:
-            self._began_s = time.process_time()
-            signal.signal(signal.SIGPROF, lambda *_: self._end(""))
-            signal.setitimer(signal.ITIMER_PROF, self._limit_s)
-        if isinstance(job, Batch):
-            result = job.work()
-            sign = next(iter(result.totals.failures), "")
-        else:
-            result = guarded(job, partial(make, job, Path(job.folder)))
-            sign = getattr(result, "sign", "")
-        if sign:
-            self._end(sign)
-        future: Future[Any] = Future()
-        future.set_result(result)
-        return future
-
-    def result_of(self, _job: Job | Batch, future: Future[Any]) -> Any:
-        return future.result()
-
-    ended = result_of  # Older checkouts call it by this name.
-
-    def _end(self, sign: str) -> NoReturn:
-        cpu_s = time.process_time() - self._began_s if sign else math.inf
-        row = {"cpu_s": cpu_s, "sign": sign, "start_s": self._imports_s + self._began_s}
-        print(json.dumps(row), flush=True)
+    def end(sign: str) -> NoReturn:
+        cpu_s = time.process_time() - began_s if sign else math.inf
+        print(json.dumps({"cpu_s": cpu_s, "sign": sign, "start_s": start_s}), flush=True)
         os._exit(0)
 
-
-def timed_hunt(spec: RunSpec, worker: TimedWorker, store: Store) -> NoReturn:
-    bounds = Bounds(UNLIMITED_S, first=True)
-    request = HuntRequest(base=spec, stated=frozenset(), bounds=bounds, began=time.monotonic(), place=worker)
-    hunt(request, store, HuntObserver())
-    sys.exit(f"the hunt of seed {spec.seed} ended early")
+    signal.signal(signal.SIGPROF, lambda *_: end(""))
+    signal.setitimer(signal.ITIMER_PROF, limit_s)
+    outcome = splitbrain.hunt(system, minutes=UNLIMITED_MINUTES, shrink=False, **arguments)
+    if not outcome.signs:
+        sys.exit(f"a hunt of {system} ended early")
+    end(next(iter(outcome.signs)))
 
 
 def declarations_of(system: str) -> list[str]:
@@ -98,15 +61,13 @@ def main() -> None:
     invariants = declarations_of(system) if is_declared else []
     for name in registry.names():
         registry.describe(name)
-    worker = TimedWorker(float(seconds), time.process_time())
+    import_module("harness.hunting.orchestration")
+    start_s = time.process_time()
     for seed in map(int, seeds):
         with tempfile.TemporaryDirectory() as store:
             if not os.fork():
-                timed_hunt(
-                    RunSpec(system=system, bug=bug or None, seed=seed, invariants=invariants),
-                    worker,
-                    Store(Path(store)),
-                )
+                arguments = {"bug": bug or None, "seed": seed, "invariants": invariants, "store": store}
+                timed_hunt(system, float(seconds), start_s, **arguments)
             if os.wait()[1]:
                 sys.exit(1)
 
