@@ -6,6 +6,7 @@ from dataclasses import replace
 from itertools import chain, cycle, repeat
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -334,3 +335,21 @@ def test_a_failed_upgrade_is_skipped_once_another_run_has_shown_a_new_failure():
     deployments = Deployments(bench)
     deployments.run(1)
     assert deployments.answer([]).skipped
+
+
+@pytest.mark.parametrize(
+    ("fields", "stops", "gives_up"),
+    [
+        ({"failures": [Identity(STALE)]}, True, False),
+        ({"failures": [Identity("progress:unavailable")]}, False, True),
+        ({"unknown": "the cluster did not start"}, False, True),
+        ({}, False, False),
+    ],
+    ids=["wrong result", "outage", "no verdict", "valid"],
+)
+def test_tracing_excuses_an_outage_but_no_wrong_result(tmp_path, fields, stops, gives_up):
+    bench = bench_of(lambda version: fields if version == "change" else {})
+    subject = Mock(seconds=600, evidence=MagicMock(), marked=lambda spec: spec)
+    RealQuestions(subject, 1, tmp_path, [], print)._set_up_breakpoints(bench)
+    assert bench.has_failed == stops
+    assert subject.watch.give_up.called == gives_up
