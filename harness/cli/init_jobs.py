@@ -20,13 +20,15 @@ HUNT_MINUTES = 120
 GATE = """\
 # Decides whether a pull request can be merged. splitbrain.toml says what is tested.
 name: splitbrain gate
-on: pull_request
+on: [pull_request, merge_group]
 {job}\
       - run: |
           # Compare with the commit into which GitHub has merged the pull request.
           base=origin/$GITHUB_BASE_REF
           if [ "$(git rev-parse HEAD)" = "$GITHUB_SHA" ]; then base=HEAD^; fi
-          {prefix}splitbrain gate --base "$base"{system} --junit junit.xml --summary summary.md
+          {prefix}splitbrain gate --base "${{QUEUE_BASE:-$base}}"{system} --junit junit.xml --summary summary.md
+        env:
+          QUEUE_BASE: ${{{{ github.event.merge_group.base_sha }}}}  # set only in a merge queue
       - name: Copy the results without secrets
         if: always()
         run: splitbrain export --artifact "$RUNNER_TEMP/artifact" --include junit.xml --include summary.md

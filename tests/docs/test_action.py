@@ -111,6 +111,13 @@ def test_the_base_is_what_was_merged_even_if_its_branch_was_rewritten(job, call,
     assert base() == fork
 
 
+def test_a_merge_queue_names_its_own_base(job, call):
+    job.variables |= {"GITHUB_EVENT_NAME": "merge_group", "GITHUB_BASE_REF": ""}
+    values = {"github.event.merge_group.base_sha": "1234abcd"}
+    assert job.execute(generated_steps(call, "--bin", "./kv"), values) == 0, job.printed
+    assert job.page.read_text().splitlines()[1:3] == ["--base", "1234abcd"]
+
+
 @pytest.mark.parametrize("is_action", [True, False])
 def test_all_variables_pass_through_sudo_but_no_command_line(job, call, is_action):
     for name in ("tools/env", "system/env"):
