@@ -119,7 +119,7 @@ RULES = {
     ),
     Kind.FAULTS_INEFFECTIVE: Rule(
         Effect.WARNING,
-        "Faults were late or not felt, or missed their target.",
+        "Faults were late, had no effect, or missed their target.",
         is_routine=True,
         needs_review=False,
     ),

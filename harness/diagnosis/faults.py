@@ -42,7 +42,7 @@ PAUSE_MIN_NS = 500_000_000
 """if clients pause this long after a fault, the next response does not show when the system recovered"""
 _OUTCOMES = {
     "bit": "took effect",
-    "did not bite": "not felt",
+    "did not bite": "no effect",
     "unfired": "not injected",
     "unhealed": "not healed",
 }

@@ -107,9 +107,9 @@ def _took_effect(faults: Sequence[Fault]) -> str:
 
 
 def reservations(faults: Sequence[Fault]) -> Iterator[str]:
-    """Yield a sentence about the faults that were not felt for a known reason, and one about unobservable ones."""
+    """Yield a sentence about the faults that had no effect for a known reason, and one about unobservable ones."""
     if unfelt := [fault for fault in faults if fault.why_not_felt]:
         last = unfelt[-1]
-        yield f"A {last.family} fault was not felt: {last.why_not_felt}."
+        yield f"A {last.family} fault had no effect: {last.why_not_felt}."
     if claimed := sorted({one.family for one in faults if one.bite == "bit" and not one.is_observable}):
         yield f"The effect of {prose.listing(claimed)} is not observable at the nodes, and was assumed."

@@ -9,7 +9,7 @@ from tests.harness.controls.mechanisms import Sign
 
 
 class Result(Enum):
-    FELT = "felt"
+    FELT = "confirmed"
     OUT_OF_REACH = "out of reach"
     CAUGHT = "caught"
     """of a pair of settings: the unsafe one was invalid, and the safe one valid"""
