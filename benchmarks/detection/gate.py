@@ -10,7 +10,8 @@ of the last commit, and the gate runs there for that system. If the system is a 
 the patch is for that library instead: its ``sources.sh`` gets the code, and its ``ci/gate.sh`` gates it as root.
 
 The libraries have bugs of their own. For the set ``real/blind``, each is therefore hunted once, and the failures that
-this finds are accepted in the base. ``--hunt-first 0`` leaves that out.
+this finds are accepted in the base. ``--hunt-first 0`` leaves that out. ``--store`` keeps the accepted failures, and
+a later call with that store uses them instead of hunting again.
 
 ``--checkout`` names a compiled clone of an earlier release, whose gate and protocols are used instead. With
 ``--beside``, that clone gates each pull request too, directly before this one, and the totals compare the two.
@@ -303,19 +304,19 @@ def hunted_bases(
     requests: list[PullRequest], splitbrain: Path, directory: Path, given: argparse.Namespace
 ) -> dict[Path, Path]:
     """Map the file of each pull request whose base is hunted first to the directory of its accepted failures."""
-    by_project: dict[Path, Path] = {}
     accepted = {}
     for request in requests:
         usual = BLIND_HUNT_MINUTES * (request.path.parent.name == "blind")
         minutes = usual if given.hunt_first is None else given.hunt_first
         if request.project and minutes:
-            if request.project not in by_project:
+            kept = (given.store or directory).resolve() / "accepted" / request.system
+            if not kept.exists():
                 # The gates must not repeat the hunt's runs.
                 place, seed = directory / request.system, given.seed + 500_000
-                by_project[request.project] = accept_failures(
-                    request.project, place, splitbrain, minutes, seed
-                )
-            accepted[request.path] = by_project[request.project]
+                known = accept_failures(request.project, place, splitbrain, minutes, seed)
+                known.mkdir(exist_ok=True)
+                shutil.copytree(known, kept)
+            accepted[request.path] = kept
     return accepted
 
 
