@@ -198,6 +198,11 @@ class Limitation(msgspec.Struct, frozen=True, omit_defaults=True):
         return f"{self.rule.label}: {self.text}"
 
     @property
+    def in_a_gate(self) -> str:
+        """Its text below a gate's verdict, with its label unless the verdict already says that."""
+        return self.text if self.effect is Effect.INCONCLUSIVE else self.line.removeprefix("warning: ")
+
+    @property
     def brief(self) -> str:
         """Its line on the console."""
         shown = Limitation(self.kind, self.subject) if self.rule.is_routine else self

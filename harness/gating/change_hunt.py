@@ -9,6 +9,8 @@ from contextlib import closing
 from itertools import islice
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.reruns import is_rerun
 from harness.campaigns.results import campaign_limitations
@@ -111,7 +113,13 @@ class ChangeHunt(ABC):
             answer.limitations += islice(self._doubts(), 1)
         if may_pass and state.tried:
             warnings = having(campaign_limitations.limitations(state.runs, state.tried), Effect.WARNING)
-            answer.limitations += [warning for warning in warnings if warning.kind is not Kind.TOLERATED]
+            # Steering around an old failure is scope. The usual runs drop nothing, and a reviewer cannot help it.
+            steered = list(self._scheduler.less_tested())
+            answer.limitations += [
+                replace(warning, kind=Kind.UNREACHED) if warning in steered else warning
+                for warning in warnings
+                if warning.kind is not Kind.TOLERATED
+            ]
         return answer
 
     def _doubts(self) -> Iterator[Limitation]:

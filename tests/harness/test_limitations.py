@@ -72,6 +72,11 @@ def test_the_kinds_of_earlier_releases_are_read():
         msgspec.json.decode('{"kind": "other", "subject": ""}', type=Limitation)
 
 
+def test_a_gate_says_what_a_list_of_guarantees_means():
+    decision = decided(Limitation(Kind.NEVER_CHECKED, "convergence"), is_strict=False)
+    assert "Not checked in any run: convergence." in reports.markdown(decision)
+
+
 @pytest.mark.parametrize("is_strict", [False, True])
 @pytest.mark.parametrize("kind", Kind)
 def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):

@@ -97,7 +97,7 @@ def console_lines(section: Section) -> Iterator[str]:
     for finding in worst_first(section):
         yield from _list_item(heading(finding), _finding_details(section, finding))
     for limitation in _further_limitations(section):
-        yield from _list_item(limitation.text, limitation.details)
+        yield from _list_item(limitation.in_a_gate, limitation.details)
     for line in section.answer.tolerated:
         yield from _list_item(line)
 

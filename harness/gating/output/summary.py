@@ -102,7 +102,7 @@ def _failure_text(finding: Finding) -> str:
 
 
 def _limitation_point(section: Section, limitation: Limitation) -> Point:
-    return Point(section, sentence(limitation.text), limitation=limitation)
+    return Point(section, sentence(limitation.in_a_gate), limitation=limitation)
 
 
 def _warning_points(section: Section) -> Iterator[Point]:

@@ -239,7 +239,7 @@ class Scheduler(WorkSource, ABC):
         """Show a long run to the steering."""
         self._steering.observe(self.space, job.spec, entry.failures)
 
-    def _less_tested(self) -> Iterator[Limitation]:
+    def less_tested(self) -> Iterator[Limitation]:
         """Yield what each failure has kept most runs from testing. Guesses that were soon given up are omitted."""
         failures = {seen.failure.key: seen.failure for seen in self.failures.sightings.by_id.values()}
         for key, failure in failures.items():
@@ -348,7 +348,7 @@ class Scheduler(WorkSource, ABC):
         stopped_at_failure = self._bounds.first and any(run.standing == "invalid" for run in runs)
         if not stopped_at_failure:
             tried.limitations = [*self._undone(runs), *tried.limitations]
-        tried.limitations += self._less_tested()
+        tried.limitations += self.less_tested()
         if is_final and self.runs:
             tries = self._tries + Counter({(RUNS,): self.runs})
             tried.all_hunts = self._prepared.earlier.add(

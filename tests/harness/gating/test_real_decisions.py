@@ -12,6 +12,7 @@ import pytest
 
 from checkers.result import Result
 from harness.campaigns.calibration.observed_failures import ObservedFailure
+from harness.campaigns.results import campaign_limitations
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.fault_types import types_in
 from harness.diagnosis.identity import Identity
@@ -20,6 +21,7 @@ from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding
 from harness.gating.budget import Budget
+from harness.gating.change_hunt import ChangeHunt
 from harness.gating.failure_findings import report_cases
 from harness.gating.known_failures import BaseHistory
 from harness.gating.real.asking import costs
@@ -33,6 +35,7 @@ from harness.gating.versions import acceptance
 from harness.gating.versions.acceptance import MIXED_VERSIONS_KEY
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.search_space.space import SearchSpace
+from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
 from tests.text import mentions
@@ -353,3 +356,13 @@ def test_tracing_excuses_an_outage_but_no_wrong_result(tmp_path, fields, stops, 
     RealQuestions(subject, 1, tmp_path, [], print)._set_up_breakpoints(bench)
     assert bench.has_failed == stops
     assert subject.watch.give_up.called == gives_up
+
+
+def test_steering_around_an_old_failure_is_scope_and_no_warning(monkeypatch):
+    steered, skipped = (Limitation(Kind.UNTRIED, text) for text in ("3 runs left out kill", "no g-set"))
+    monkeypatch.setattr(campaign_limitations, "limitations", lambda *_: [steered, skipped])
+    hunt = Mock(_doubts=list, _scheduler=Mock(less_tested=lambda: [steered]))
+    hunt.runner.state.tried.by_workload = {}
+    answer = ChangeHunt.begin_answer(hunt, "", "", may_pass=True)
+    assert answer.warnings == [skipped]
+    assert [one.subject for one in answer.limitations] == [steered.subject, skipped.subject]
