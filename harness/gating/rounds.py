@@ -115,9 +115,9 @@ class RoundTally:
     failed: Counter[str] = field(default_factory=Counter)
 
     def leans(self, arm: str) -> bool:
-        """Return whether an arm is ahead of the base, and one of them is constant or chance explains that badly."""
+        """Return whether an arm has two failures more than the base, or one more while either is constant."""
         is_constant = self.failed[arm] == self.rounds or not self.failed[BASE]
-        return self.failed[arm] > self.failed[BASE] and (is_constant or self.p_value(arm) <= P_LEANS)
+        return self.failed[arm] - self.failed[BASE] >= (1 if is_constant else 2)
 
     def p_value(self, arm: str) -> float:
         """Return the chance that an arm which is as good as the base fails this much more often."""

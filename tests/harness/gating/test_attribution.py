@@ -318,6 +318,12 @@ def test_the_runs_of_a_stopped_change_cannot_widen_what_a_failure_needs():
     assert (remembered.failed_runs, remembered.examples) == (1, [])
 
 
+@pytest.mark.parametrize(("change", "verdict"), [(".LLLL.L", "invalid"), (".LL.", "valid")])
+def test_a_comparison_goes_on_if_the_base_fails_once_while_the_change_is_well_ahead(change, verdict):
+    backend = Scripted(base=".....L.", change=change)
+    assert answer_to(gate(backend, seconds=600)).verdict == verdict
+
+
 def test_one_failure_gets_two_minutes_and_all_get_a_third_of_the_budget():
     backend = Scripted()
     attribution = gate(backend, seconds=600)
