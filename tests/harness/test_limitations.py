@@ -152,9 +152,14 @@ def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
     assert [lack.brief in above for lack in lacks] == [lack.effect is Effect.WARNING for lack in lacks]
 
 
-@pytest.mark.parametrize(("nodes", "kind"), [(1, Kind.INAPPLICABLE), (3, Kind.NEVER_CHECKED)])
-def test_a_single_node_has_no_convergence_to_check(nodes, kind):
-    run = entry(0, nodes=nodes, scope=CheckedScope(not_checked=["convergence"]))
+@pytest.mark.parametrize(
+    ("nodes", "leader_changes", "kind"),
+    [(1, None, Kind.INAPPLICABLE), (3, 0, Kind.INAPPLICABLE), (3, None, Kind.NEVER_CHECKED)],
+)
+def test_a_single_node_or_a_leader_that_alone_serves_has_no_convergence_to_check(nodes, leader_changes, kind):
+    run = entry(
+        0, nodes=nodes, leader_changes=leader_changes, scope=CheckedScope(not_checked=["convergence"])
+    )
     assert [one.kind for one in campaign_limitations.limitations([run])] == [kind]
 
 

@@ -183,7 +183,9 @@ def _of_runs(entries: Sequence[Entry]) -> Iterator[Limitation]:
 
 
 def _unchecked(total: WorkloadTotals, entries: Sequence[Entry]) -> Iterator[Limitation]:
-    moot = ["convergence"] if {entry.nodes for entry in entries} == {1} else []
+    # Convergence goes unchecked if only one node serves reads. That is usual for a single node, and for a leader.
+    has_leader = any(entry.leader_changes is not None for entry in entries)
+    moot = ["convergence"] if has_leader or {entry.nodes for entry in entries} == {1} else []
     missed = [name for name in total.never_checked if scope.is_about_responses(name) and name not in moot]
     guarantees = [labels.label(name) for name in missed]
     others = [labels.label(name) for name in total.never_checked if name not in missed]
