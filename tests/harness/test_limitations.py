@@ -74,7 +74,7 @@ def test_the_kinds_of_earlier_releases_are_read():
 
 def test_a_gate_says_what_a_list_of_guarantees_means():
     decision = decided(Limitation(Kind.NEVER_CHECKED, "convergence"), is_strict=False)
-    assert "Not checked in any run: convergence." in reports.markdown(decision)
+    assert f"{RULES[Kind.NEVER_CHECKED].label}: convergence" in reports.markdown(decision).lower()
 
 
 @pytest.mark.parametrize("is_strict", [False, True])

@@ -345,7 +345,7 @@ def test_a_failed_upgrade_is_skipped_once_another_run_has_shown_a_new_failure():
     [
         ({"failures": [Identity(STALE)]}, True, False),
         ({"failures": [Identity("progress:unavailable")]}, False, True),
-        ({"unknown": "the cluster did not start"}, False, True),
+        ({"unknown": "no start"}, False, True),
         ({}, False, False),
     ],
     ids=["wrong result", "outage", "no verdict", "valid"],
