@@ -76,13 +76,15 @@ FORMER_KINDS = {
 }
 """Releases before 0.10.0 stored these further kinds, which are read as the kind beside them."""
 
+WARNING_LABEL = "warning"
+
 
 class Rule(NamedTuple):
     """One row of the table of kinds."""
 
     effect: Effect
     meaning: str
-    label: str = "warning"
+    label: str = WARNING_LABEL
     """what its line begins with in the output of a test, a campaign or a hunt"""
     is_routine: bool = False
     """whether it is so common that the console leaves its remedy to ``--verbose``"""
@@ -112,7 +114,7 @@ RULES = {
     Kind.NOT_COMPARED: Rule(Effect.WARNING, "The base lacks the system, or does not work."),
     Kind.UNTRIED: Rule(
         Effect.WARNING,
-        "A workload was skipped, a failure was steered around, or no run used a part of the change.",
+        "A workload was skipped, a hunt steered around a failure, or no run used a part of the change.",
     ),
     Kind.STARVED: Rule(
         Effect.WARNING, "A run lacked CPU time, or a failure was put down to that.", needs_review=False
@@ -146,7 +148,9 @@ RULES = {
         needs_review=False,
     ),
     Kind.UNREACHED: Rule(
-        Effect.NOTE, "No run had a workload, fault variant or setting, or a pair of them.", label="not tested"
+        Effect.NOTE,
+        "No run had a workload, fault variant, setting or pair of them, or a gate steered around a failure.",
+        label="not tested",
     ),
     Kind.INAPPLICABLE: Rule(
         Effect.NOTE,
@@ -200,7 +204,8 @@ class Limitation(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def in_a_gate(self) -> str:
         """Its text below a gate's verdict, with its label unless the verdict already says that."""
-        return self.text if self.effect is Effect.INCONCLUSIVE else self.line.removeprefix("warning: ")
+        is_said = self.effect is Effect.INCONCLUSIVE or self.rule.label == WARNING_LABEL
+        return self.text if is_said else self.line
 
     @property
     def brief(self) -> str:
