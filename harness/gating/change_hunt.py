@@ -112,13 +112,15 @@ class ChangeHunt(ABC):
         if may_pass:
             answer.limitations += islice(self._doubts(), 1)
         if may_pass and state.tried:
-            warnings = having(campaign_limitations.limitations(state.runs, state.tried), Effect.WARNING)
+            lacks = having(
+                campaign_limitations.limitations(state.runs, state.tried), Effect.WARNING, Effect.NOTE
+            )
             # Steering around an old failure is scope. The usual runs drop nothing, and a reviewer cannot help it.
             steered = list(self._scheduler.less_tested())
             answer.limitations += [
-                replace(warning, kind=Kind.UNREACHED) if warning in steered else warning
-                for warning in warnings
-                if warning.kind is not Kind.TOLERATED
+                replace(lack, kind=Kind.UNREACHED) if lack in steered else lack
+                for lack in lacks
+                if lack.kind is not Kind.TOLERATED
             ]
         return answer
 

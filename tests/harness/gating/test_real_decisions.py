@@ -358,11 +358,12 @@ def test_tracing_excuses_an_outage_but_no_wrong_result(tmp_path, fields, stops, 
     assert subject.watch.give_up.called == gives_up
 
 
-def test_steering_around_an_old_failure_is_scope_and_no_warning(monkeypatch):
+def test_steering_and_a_checker_that_cannot_apply_are_scope_and_no_warning(monkeypatch):
     steered, skipped = (Limitation(Kind.UNTRIED, text) for text in ("3 runs left out kill", "no g-set"))
-    monkeypatch.setattr(campaign_limitations, "limitations", lambda *_: [steered, skipped])
+    lacks = [steered, skipped, Limitation(Kind.INAPPLICABLE, "convergence")]
+    monkeypatch.setattr(campaign_limitations, "limitations", lambda *_: lacks)
     hunt = Mock(_doubts=list, _scheduler=Mock(less_tested=lambda: [steered]))
     hunt.runner.state.tried.by_workload = {}
     answer = ChangeHunt.begin_answer(hunt, "", "", may_pass=True)
     assert answer.warnings == [skipped]
-    assert [one.subject for one in answer.limitations] == [steered.subject, skipped.subject]
+    assert [one.subject for one in answer.limitations] == [one.subject for one in lacks]
