@@ -230,7 +230,7 @@ def heading(finding: Finding) -> str:
     """Return a finding's location, symptom and text, and the reason why it is accepted if it is."""
     text = _location_prefix(finding) + _join_sentences(finding.symptom, finding.text)
     if finding.accepted:
-        text += f" Accepted because {finding.accepted}"
+        text += f" Accepted because {finding.accepted.removesuffix('.')}."
     return text
 
 
