@@ -15,7 +15,7 @@ from harness.limitations import Kind, Limitation
 from harness.storage.redaction import Redactor
 from splitbrain_io.english import count, listing
 
-ARM_NAMES = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
+ARM_NAMES = {BASE: "on the base", CHANGE: "on the change", MIXED: "with both versions together"}
 STATES = {"old": "on the base too", "undecided": "undecided", "starved": "dismissed"}
 """A failure that the change has not caused is labelled by its origin."""
 NAMES_MAX = 3
@@ -120,8 +120,8 @@ def _counts(attribution: Attribution, case: FailureCase) -> str:
     """Return the sentence that says how often each version had a failure."""
     total = case.total
     if total.failed[BASE] or (MIXED in case.arms and total.rounds):
-        counts = [f"{ARM_NAMES[arm]} in {total.failed[arm]}" for arm in reversed(case.arms)]
-        return f"Of {count(total.rounds, 'repetition')}, the failure occurred with {listing(counts)}."
+        counts = [f"{total.failed[arm]} of {total.rounds} {ARM_NAMES[arm]}" for arm in reversed(case.arms)]
+        return f"Repetitions that failed: {listing(counts)}."
     seen = f"Seen in {_seen(attribution, case)}"
     if attribution.base_has(case.failure):
         return f"{seen}, and in another run of the base."

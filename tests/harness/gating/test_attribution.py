@@ -133,6 +133,13 @@ def test_a_failure_that_recurs_ends_the_gate_after_five_rounds():
     assert "accept" not in offers(finding)
 
 
+def test_a_failure_of_both_versions_has_the_counts_of_each():
+    backend = Scripted(base="L.", change="L")
+    [finding] = answer_to(gate(backend)).findings
+    rounds = backend.runs[BASE]
+    assert mentions(finding.proof, f"{rounds} of {rounds}", f"1 of {rounds}")
+
+
 def test_a_failure_that_recurs_nowhere_stops_the_change_but_not_the_hunt():
     attribution = gate(Scripted())
     [finding] = answer_to(attribution).findings
