@@ -302,9 +302,15 @@ class ClientFileAdapter(Adapter):
 
 
 class SqlAdapter(ClientFileAdapter):
-    """The adapter of a file whose ``Client`` is a ``SqlClient``."""
+    """The adapter of a file whose ``Client`` is a ``SqlClient``.
 
-    default_nodes = 1
+    Most SQL servers do not replicate, so a run has one node unless the file describes a cluster.
+    """
+
+    def __init__(self, path: Path, namespace: Mapping[str, Any]) -> None:
+        is_cluster = any(namespace.get(name) for name in ("leads", "may_fail", "membership"))
+        self.default_nodes = None if is_cluster else 1
+        super().__init__(path, namespace)
 
     async def setup(self, places: Mapping[str, Place]) -> None:
         await super().setup(places)

@@ -216,6 +216,22 @@ def test_the_isolation_level_decides_what_is_checked(tmp_path, isolation, model,
     assert ("bank" in workloads) == has_bank
 
 
+@pytest.mark.parametrize(
+    ("declared", "nodes"),
+    [
+        ("{}", 1),
+        ("{'may_fail': 0}", 1),
+        ("{'may_fail': 1}", None),
+        ("{'leads': lambda host, port: True}", None),
+        ("{'membership': __import__('splitbrain').Membership()}", None),
+        ("{'may_fail': 1, 'nodes': 4}", 4),
+    ],
+)
+def test_a_run_has_one_node_unless_the_file_describes_a_cluster(tmp_path, declared, nodes):
+    spec = spec_of(tmp_path, [f"{CONNECT}\n__splitbrain__ = {declared}"])
+    assert under_test(spec).run_defaults.get("nodes") == nodes
+
+
 @pytest.mark.parametrize("promise", ["isolation", "consistency"])
 def test_a_run_can_promise_another_level(tmp_path, promise):
     spec = spec_of(tmp_path, [CONNECT], workload="txn-list-append", promises={promise: "read-committed"})
