@@ -71,6 +71,8 @@ class Packages(msgspec.Struct, forbid_unknown_fields=True):
     """program -> its package"""
     newer: list[tuple[str, str, str]] = []
     """a package, a later release of Debian that has it, and the path of its program"""
+    scripts: list[str] = []
+    """shell scripts of this project that build programs"""
 
 
 class Version(msgspec.Struct, forbid_unknown_fields=True):
@@ -155,6 +157,8 @@ def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
     for program, package in (bug.install.debian | version.install.debian).items():
         if not shutil.which(program):
             _quietly("apt-get", "install", "--yes", "--no-install-recommends", package)
+    for script in (*bug.install.scripts, *version.install.scripts):
+        _quietly("sh", ROOT / script)
     for source in (*bug.install.newer, *version.install.newer):
         prefix = _prefix(directory, source)
         _once(prefix, (ROOT / ".ci" / "newer.sh", *source, prefix))

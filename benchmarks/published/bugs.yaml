@@ -7,6 +7,7 @@
 # ext4 and XFS.
 # `install` lists packages from `conda` (conda-forge), `debian` (as program: package), `newer` (a later Debian, as
 # package, release and program), `pip` and `npm`. A stack finds the last two in PYTHON_LIBRARIES and NODE_PATH.
+# Its `scripts` build programs from Debian's packages.
 # `pip` installs for Debian's Python, which becomes `python3` on the PATH, and runs the node if `embedded` is true.
 # What the harness itself imports from PyPI goes under `drivers`.
 # A program must come from Debian, conda-forge or its own makers. A binding may bring the library that it embeds.

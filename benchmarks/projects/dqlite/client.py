@@ -1,8 +1,9 @@
 """dqlite 1.11.1 on libraft 0.15.0, as Debian 12 has them, embedded in the node of node.go.
 
-As root, with `splitbrain` on the PATH, this command installs the packages, builds the node and hunts:
+As root, these commands install the packages, build the node and hunt:
 
-    sh benchmarks/projects/dqlite/hunt.sh --minutes 5
+    sh benchmarks/projects/dqlite/build.sh
+    splitbrain hunt --system benchmarks/projects/dqlite/client.py --minutes 30
 
 The node with the ID 1 starts as a cluster of its own, and the others wait until they are added. A new member is a
 stand-by until it is promoted to a voter. A removed one keeps its ID and its data.

@@ -1,4 +1,4 @@
-# Installs dqlite from Debian 12, builds the node, and hunts. Its arguments go to `splitbrain hunt`.
+# Installs dqlite from Debian 12, and builds the node of client.py.
 # libraft is built again from Debian's source, because Debian turns off the assertions that Jepsen's tests had.
 set -e
 cd "$(dirname "$0")"
@@ -18,4 +18,3 @@ fi
 export CGO_LDFLAGS_ALLOW=-Wl,-z,now # go-dqlite links with this flag.
 export CGO_LDFLAGS="-Wl,--disable-new-dtags,-rpath,$raft/.libs"
 GO111MODULE=off GOPATH=/usr/share/gocode go build -tags libsqlite3 -o bin/sqlnode node.go
-exec splitbrain hunt --system client.py "$@"
