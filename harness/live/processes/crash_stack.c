@@ -14,6 +14,8 @@
 #define FRAMES_MAX 64
 #define OWN_FRAMES 2 /* the handler, and the kernel's return from it */
 #define PATIENCE_S 2 /* backtrace() allocates memory, so it may wait for a lock that the crashed thread holds */
+#define HANDLER_WORDS_MAX 4096 /* how much of the stack a runtime's own handler may have used */
+#define KERNEL_CONTEXT_BYTES 304 /* In a signal frame, the siginfo_t follows the kernel's ucontext, which has this size. */
 #define FATAL (1 << SIGILL | 1 << SIGTRAP | 1 << SIGABRT | 1 << SIGBUS | 1 << SIGFPE | 1 << SIGSEGV)
 
 /* musl lacks these, and would refuse to start the program */
@@ -65,6 +67,24 @@ static void undo_bad_call(siginfo_t *origin, ucontext_t *context) {
 #endif
 }
 
+/* Go catches a fault in a thread of a C library, and raises the signal again from code that cannot be unwound.
+ * The frame of the first signal is still on the stack, and begins with the same return address as that of the second.
+ */
+static int undo_second_signal(int number, void *signal_return, ucontext_t *context) {
+#ifdef __x86_64__
+    void **stack = (void **)context->uc_mcontext.gregs[REG_RSP];
+    for (void **word = stack; word < stack + HANDLER_WORDS_MAX; word++) {
+        ucontext_t *first = (ucontext_t *)(word + 1);
+        siginfo_t *origin = (siginfo_t *)((char *)first + KERNEL_CONTEXT_BYTES);
+        if (*word != signal_return || origin->si_signo != number || origin->si_code <= 0) continue;
+        context->uc_mcontext = first->uc_mcontext;
+        undo_bad_call(origin, context);
+        return 1;
+    }
+#endif
+    return 0;
+}
+
 /* This runs a second time if it crashes on a damaged stack, and then writes the frames that it had found. */
 static void report(int number, siginfo_t *origin, void *context) {
     long thread = syscall(SYS_gettid), first = __sync_val_compare_and_swap(&crashed_thread, 0, thread);
@@ -77,7 +97,10 @@ static void report(int number, siginfo_t *origin, void *context) {
         if (is_own) {
             say(snprintf(text, sizeof text, "\nSplitbrain: crashed with signal %d\n", number));
             undo_bad_call(origin, context);
-            backtrace(frames, FRAMES_MAX);
+            int has_no_caller = backtrace(frames, FRAMES_MAX) <= OWN_FRAMES + 1;
+            int was_raised = origin->si_code == SI_TKILL;
+            if (has_no_caller && was_raised && undo_second_signal(number, __builtin_return_address(0), context))
+                backtrace(frames, FRAMES_MAX);
         }
     }
     say_frames();

@@ -105,6 +105,13 @@ def test_go(tmp_path, causes):
     assert places(found) == {bug: f"(*raft).{method}" for bug, method in methods.items()}
 
 
+@pytest.mark.needs("go")
+@pytest.mark.skipif(os.uname().machine != "x86_64", reason="reads the signal frames of x86-64")
+def test_a_thread_of_a_c_library_in_a_go_program(tmp_path, causes):
+    expected = {bug: C[bug] for bug in ("header", "body")}
+    assert causes(built(tmp_path, "go build", "cgo.go"), expected) == expected
+
+
 @pytest.mark.needs("node")
 def test_node(causes):
     expected = {"type": "Log.term", "rejected": "Log.open"}
