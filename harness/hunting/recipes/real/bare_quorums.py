@@ -25,11 +25,12 @@ from harness.planning.spec import RunSpec
 from harness.planning.timeouts import allowance_s
 from nemeses.fault import Fault
 from nemeses.schedule import outlasting_ms
+from nemeses.types.disk import DELAY_US_MAX
 from nodes.description import minority
 
 RECIPE = "bare-quorums"
 SETS = ("time_limit",)
-CRASHES = ("kill", "power-loss")
+CRASHES = ("kill", "power-loss", "restart")
 LONG_ONE_IN = 6
 """One run in this many has long handovers, which can prove that a single node does not serve."""
 TURN_DIVISORS = (1, 2, 4, 100, 100)
@@ -38,6 +39,8 @@ RELAY_MS = 12_000
 """the planned length of a relay, to which its waits for writes add"""
 LATENCY_DIVISOR = 50
 """On a slow network, a message takes this part of the recovery time, so that faults land within a node's catch-up."""
+SYNC_DIVISORS = (3, 10, 30)
+"""On a slow disk, a sync takes one of these parts of the recovery time, so that elections land within a write."""
 CROWD = "10n"
 """Each client leaves one request with a leader that is cut off. A crowd leaves more than the next leader gets."""
 
@@ -140,16 +143,24 @@ def handover_run(draft: Draft, draws: Stream) -> RunSpec:
         spec = space.unless_stated(spec, rate=max(RATE, spec.rate))
     if (number + 1) % LONG_ONE_IN == 0:
         return with_handovers(spec, (long_handover(spec, order) for order in orders))
-    crashes = [
-        name for name in CRASHES if space.has(f"{name}:one") and name not in hunt.barred | hunt.unproven
-    ]
+    unavailable = hunt.barred | hunt.unproven
+    crashes = [name for name in CRASHES if space.has(f"{name}:one") and name not in unavailable]
     has_latency = space.has("link:delay") and spec.options.get("link_faults") != "netem"
     if has_latency and draws.below(2):
         latency = {"mean_us": 1000 * recovery_ms(spec) // LATENCY_DIVISOR}
         spec = replace(spec, options={"latency": latency, **spec.options})
     if not spec.drivers and draws.below(2):
         spec = space.unless_stated(spec, concurrency=CROWD)
-    faults = relay(names, outlasting_ms(recovery_ms(spec)), crashes if number % 2 == 0 else (), draws)
+    faults = list(relay(names, outlasting_ms(recovery_ms(spec)), crashes if number % 2 == 0 else (), draws))
+    if space.has("disk:slow") and "disk" not in unavailable and draws.below(2):
+        faults.insert(0, _slow_disk(spec, faults, draws))
     # The cluster is in an election for most of the time. Its waits for writes show that it serves.
     checker = {"min_ok_fraction": 0, **spec.options.get("checker", {})}
-    return _with_faults(replace(spec, options={**spec.options, "checker": checker}), list(faults))
+    return _with_faults(replace(spec, options={**spec.options, "checker": checker}), faults)
+
+
+def _slow_disk(spec: RunSpec, faults: Sequence[Fault], draws: Stream) -> Fault:
+    """Return a fault that slows the disk of one node for as long as the other faults last."""
+    delay_us = min(DELAY_US_MAX, 1000 * recovery_ms(spec) // draws.choice(SYNC_DIVISORS))
+    slow = _fault("disk", [draws.choice(spec.member_names())], CALM_MS, max(one.stop_ms for one in faults))
+    return replace(slow, shape="slow", parameters={"delay_us": delay_us})
