@@ -16,7 +16,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.timeouts import allowance_s
 
 BASE = RunSpec(env="process", nodes=3, recovery_s=1.0)
-FAULTS = {"partition": ["partition:isolated-node"], "kill": ["kill:one"], "power-loss": ["power-loss:one"]}
+FAULTS = {name: [f"{name}:one"] for name in bare_quorums.CRASHES} | {"partition": ["partition:isolated-node"]}
 SPACE = SearchSpace(BASE, ["register"], FAULTS)
 
 
@@ -50,6 +50,19 @@ def test_successive_runs_use_each_available_crash(barred):
         faults += make_plan(spec).schedule.faults
     assert {fault.family for fault in faults} == FAULTS.keys() - barred
     assert {fault.target for fault in faults if fault.family != "partition"} == {("n0",), ("n1",), ("n2",)}
+
+
+@pytest.mark.parametrize(("barred", "counts"), [(set(), {0, 1}), ({"disk"}, {0})])
+def test_some_relays_have_a_slow_disk_throughout(barred, counts):
+    draft = Draft(replace(SPACE, faults=FAULTS | {"disk": ["disk:slow"]}), Streams(1), None)
+    draft.hunt.barred = barred
+    found = set()
+    for seed in range(12):
+        faults = make_plan(bare_quorums.handover_run(draft, Streams(seed).stream("test"))).schedule.faults
+        slow = [(fault.start_ms, fault.stop_ms) for fault in faults if fault.shape == "slow"]
+        found.add(len(slow))
+        assert all(start <= one.start_ms and one.stop_ms <= stop for start, stop in slow for one in faults)
+    assert found == counts
 
 
 @pytest.mark.parametrize(("stated", "clients"), [((), {6, 30}), (("concurrency",), {6})])
