@@ -246,6 +246,21 @@ lancedb-0.24.0:
   flags: [--nodes=1]
   buggy: {install: {pip: [lancedb==0.24.0]}}
 
+# Jepsen's own finds. `jepsen_finds.yaml` beside the client has each one's crash; here any crash counts.
+
+dqlite-1.11.1:
+  bug: A node crashes if a write to its log fails, or if its role changes during one
+  source: https://github.com/canonical/raft/issues/314
+  system: benchmarks/projects/dqlite/client.py
+  symptoms: ["startup:*"]
+  install: {scripts: [benchmarks/projects/dqlite/build.sh]}
+  buggy: {}
+  known:
+  - defect: the Go binding crashes if it cannot create the node on a full disk
+    fault: "disk:full*"
+    signs: []
+    errors: ["*unexpected signal during runtime execution*"]
+
 # Applications, as Compose stacks.
 
 saq-0.16.1:

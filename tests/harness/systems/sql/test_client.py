@@ -222,7 +222,7 @@ def test_the_isolation_level_decides_what_is_checked(tmp_path, isolation, model,
         ("{}", 1),
         ("{'may_fail': 0}", 1),
         ("{'may_fail': 1}", None),
-        ("{'leads': lambda host, port: True}", None),
+        ("{'leads': lambda host, port: True}", None),  # data
         ("{'membership': __import__('splitbrain').Membership()}", None),
         ("{'may_fail': 1, 'nodes': 4}", 4),
     ],
