@@ -249,8 +249,8 @@ lancedb-0.24.0:
 # Jepsen's own finds. `jepsen_finds.yaml` beside the client has each one's crash; here any crash counts.
 
 dqlite-1.11.1:
-  bug: A node crashes if a write to its log fails, or if its role changes during one
-  source: https://github.com/canonical/raft/issues/314
+  bug: A node crashes if its role changes during a write to its log
+  source: https://github.com/canonical/raft/issues/350
   system: benchmarks/projects/dqlite/client.py
   symptoms: ["startup:*"]
   install: {scripts: [benchmarks/projects/dqlite/build.sh]}
@@ -260,6 +260,10 @@ dqlite-1.11.1:
     fault: "disk:full*"
     signs: []
     errors: ["*unexpected signal during runtime execution*"]
+  - defect: a failed write leaves a segment that does not load
+    fault: disk:failed-sync
+    signs: []
+    errors: ["*load closed segment*"]
 
 # Applications, as Compose stacks.
 

@@ -15,7 +15,7 @@ extensions = ["myst_parser", "sphinx.ext.autodoc", "repository_pages"]
 root_doc = "README"
 include_patterns = ["*.md", "docs/**"]
 include_patterns += [f"{name}/**README.md" for name in (*PACKAGES, "benchmarks", "compose", "examples")]
-exclude_patterns = [".*", "build", "store", "tests", "**/__pycache__"]
+exclude_patterns = [".*", "build", "**/build", "store", "tests", "**/__pycache__"]
 
 myst_heading_anchors = 6
 smartquotes = False  # they would turn the two hyphens of a flag into a dash
