@@ -53,15 +53,17 @@ def test_successive_runs_use_each_available_crash(barred):
 
 
 @pytest.mark.parametrize(("barred", "counts"), [(set(), {0, 1}), ({"disk"}, {0})])
-def test_some_relays_have_a_slow_disk_throughout(barred, counts):
+def test_some_relays_have_a_slow_disk_that_half_of_their_majorities_outlast(barred, counts):
     draft = Draft(replace(SPACE, faults=FAULTS | {"disk": ["disk:slow"]}), Streams(1), None)
     draft.hunt.barred = barred
     found = set()
     for seed in range(12):
         faults = make_plan(bare_quorums.handover_run(draft, Streams(seed).stream("test"))).schedule.faults
-        slow = [(fault.start_ms, fault.stop_ms) for fault in faults if fault.shape == "slow"]
+        slow = [fault for fault in faults if fault.shape == "slow"]
+        cuts = [fault for fault in faults if fault.family == "partition"]
         found.add(len(slow))
-        assert all(start <= one.start_ms and one.stop_ms <= stop for start, stop in slow for one in faults)
+        for fault in slow:
+            assert 0 < sum(cut.start_ms < fault.stop_ms for cut in cuts) <= len(cuts) / 2
     assert found == counts
 
 

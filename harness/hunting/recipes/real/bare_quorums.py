@@ -160,7 +160,11 @@ def handover_run(draft: Draft, draws: Stream) -> RunSpec:
 
 
 def _slow_disk(spec: RunSpec, faults: Sequence[Fault], draws: Stream) -> Fault:
-    """Return a fault that slows the disk of one node for as long as the other faults last."""
+    """Return a fault that slows the disk of one node for the first half of a relay.
+
+    A slow disk excuses an outage, so the majorities of the second half have to serve without one.
+    """
+    cuts = [fault for fault in faults if fault.family == "partition"]
     delay_us = min(DELAY_US_MAX, 1000 * recovery_ms(spec) // draws.choice(SYNC_DIVISORS))
-    slow = _fault("disk", [draws.choice(spec.member_names())], CALM_MS, max(one.stop_ms for one in faults))
+    slow = _fault("disk", [draws.choice(spec.member_names())], CALM_MS, cuts[len(cuts) // 2].start_ms)
     return replace(slow, shape="slow", parameters={"delay_us": delay_us})
