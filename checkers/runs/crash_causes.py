@@ -17,11 +17,14 @@ READ_MAX, MESSAGE_MAX = 1000, 120
 GAP = "\u2026"
 """stands for whatever varies"""
 
+C_ASSERTIONS = (
+    r"(?::\d+: (?P<function>.*): )?Assertion [`'](?P<condition>.*)' failed",  # glibc
+    r"Assertion failed: (?P<condition>.*) \(\S+: (?P<function>\w+): \d+\)",  # musl
+)
 ASSERTIONS = tuple(
     re.compile(pattern)
     for pattern in (
-        r"(?::\d+: (?P<function>.*): )?Assertion [`'](?P<condition>.*)' failed",  # glibc
-        r"Assertion failed: (?P<condition>.*) \(\S+: (?P<function>\w+): \d+\)",  # musl
+        *C_ASSERTIONS,
         r"==> \S+ '(?P<condition>.*)' is not true",  # Redis
         r'TRAP: [Ff]ailed ?Assert\w*\("(?P<condition>.*?)"\)?, File',  # PostgreSQL
         r"panicked at .*assertion failed: (?P<condition>.*?)(?:', \S+:\d+)?$",  # Rust
@@ -132,6 +135,11 @@ def is_exit(cause: str) -> bool:
 def is_signal(cause: str) -> bool:
     """Return whether a cause is a signal about which the program said nothing."""
     return re.match(r"SIG[A-Z]+\b|signal \d", cause) is not None
+
+
+def is_c_assertion(line: str) -> bool:
+    """Return whether a line reports a failed ``assert`` of C or C++."""
+    return any(re.search(pattern, line[:READ_MAX]) for pattern in C_ASSERTIONS)
 
 
 def failed_assertion(condition: str) -> str:

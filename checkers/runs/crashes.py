@@ -75,15 +75,18 @@ class Gravity(IntEnum):
     """an exit status, or a signal that does not indicate a bug, such as the SIGKILL of the OOM killer"""
     PANIC = 1
     """a panic, an abort or a dead thread"""
-    EXCEPTION = 2
+    ASSERTION = 2
+    """a failed ``assert`` of C or C++. Release builds omit it, so it is not how a program handles an error"""
+    EXCEPTION = 3
     """an exception in a protocol's code, which never sees the errors of its disk"""
-    BUS_ERROR = 3
+    BUS_ERROR = 4
     """SIGBUS, which is also how a mapped file reports a disk error"""
-    SEGFAULT = 4
+    SEGFAULT = 5
     """SIGSEGV or SIGFPE"""
 
 
 _GRAVITY_OF_SIGNAL = {"SIGBUS": Gravity.BUS_ERROR, "SIGSEGV": Gravity.SEGFAULT, "SIGFPE": Gravity.SEGFAULT}
+_NEVER_DUE_TO_FAULTS = (Gravity.ASSERTION, Gravity.EXCEPTION)
 
 
 class Excuse(Enum):
@@ -104,8 +107,14 @@ def _signal(event: TraceEvent) -> str:
 
 
 def _gravity(event: TraceEvent) -> Gravity:
-    if signal := _signal(event):
-        return _GRAVITY_OF_SIGNAL.get(signal, Gravity.PANIC)
+    signal = _signal(event)
+    if signal in _GRAVITY_OF_SIGNAL:
+        return _GRAVITY_OF_SIGNAL[signal]
+    last_words = event.data.get("why") if signal else ""
+    if crash_causes.is_c_assertion(str(event.data.get("line") or last_words)):
+        return Gravity.ASSERTION
+    if signal:
+        return Gravity.PANIC
     if event.data.get("cause") == "exception":
         return Gravity.EXCEPTION
     is_panic = event.kind == INNER_CRASH and not event.data.get("exits")
@@ -271,7 +280,7 @@ class Crashes:
             self._latest[event.node] = latest
         gravity = _gravity(event)
         is_segfault = gravity is Gravity.SEGFAULT and had_started
-        if is_segfault or (gravity is Gravity.EXCEPTION and not self._is_promised):
+        if is_segfault or (gravity in _NEVER_DUE_TO_FAULTS and not self._is_promised):
             self.has_certain_failure = True
 
     def ending_in(self, event: TraceEvent) -> Crash:
@@ -339,7 +348,7 @@ def _may_cause(fault: Fault, crash: Crash) -> bool:
     """Linux itself sends SIGSEGV to a program that it cannot load within a memory limit."""
     if crash.gravity is Gravity.SEGFAULT:
         return fault.kind == "resource:memory" and not crash.had_started
-    return crash.gravity is not Gravity.EXCEPTION
+    return crash.gravity not in _NEVER_DUE_TO_FAULTS
 
 
 def damage_of(fault: Fault, node: str) -> Mapping[str, Any]:
@@ -416,7 +425,7 @@ def _crash(alike: Sequence[Crash], cause: str) -> Anomaly:
 
 def _assumption(crash: Crash) -> str:
     """Name the promise that would allow a crash, unless it is too grave or the node stayed down."""
-    if crash.gravity > Gravity.PANIC or crash.has_stayed_down or "cause" in crash.events[-1].data:
+    if crash.gravity > Gravity.ASSERTION or crash.has_stayed_down or "cause" in crash.events[-1].data:
         return ""
     return (
         "if the system panics or exits by design, state that with Promises(panics_by_design=True) or "

@@ -24,6 +24,8 @@ def inner(**data):
 EXIT, ABORT, BUS_ERROR, SEGFAULT = (exited(status, supervised=True) for status in (1, -6, -7, -11))
 THREAD = inner(line="Exception in thread compactor: KeyError: 7")
 EXCEPTION = "panic", {"why": "AssertionError", "cause": "exception"}
+GLIBC_ASSERT = inner(line="node: src/log.c:87: append: Assertion `rv == 0' failed.")
+MUSL_ASSERT = exited(-6, why="exited with status -6: Assertion failed: rv == 0 (log.c: append: 87)")
 
 
 def fault(family, target="n0", start_ms=4000, stop_ms=6000, since_ms=None, shape="", **seen):
@@ -105,9 +107,12 @@ def test_a_node_that_has_served_is_not_starting():
         (SEGFAULT, ["crash"]),
         (inner(signal="SIGSEGV"), ["crash"]),
         (EXCEPTION, ["exception"]),
+        (GLIBC_ASSERT, ["crash"]),
+        (MUSL_ASSERT, ["crash"]),
+        (inner(line="F0102 log.cc:87] Check failed: status.ok()"), []),
     ],
 )
-def test_a_disk_or_resource_fault_excuses_all_but_a_segfault(family, crash, found):
+def test_a_disk_or_resource_fault_excuses_only_what_may_be_error_handling(family, crash, found):
     assert types(checked(crash, ops=fault(family))) == found
 
 
@@ -146,7 +151,7 @@ def test_a_protocol_finds_a_corrupt_log_only_after_a_disk_fault(ops, found):
 @pytest.mark.parametrize(
     ("crash", "found"),
     [
-        *(([crash], []) for crash in (EXIT, ABORT, THREAD, EXCEPTION, stopped(-6))),
+        *(([crash], []) for crash in (EXIT, ABORT, THREAD, EXCEPTION, GLIBC_ASSERT, stopped(-6))),
         *(([crash], ["crash"]) for crash in (SEGFAULT, BUS_ERROR, stopped(-11), inner(signal="SIGSEGV"))),
         ([inner(line="panic: no quorum"), exited(2)], []),
         ([inner(line="panic: nil pointer dereference", signal="SIGSEGV"), exited(2)], ["crash"]),
@@ -183,7 +188,9 @@ def test_a_slow_machine_excuses_no_crash():
     assert [one.is_timing for one in describe("startup").anomalies if one.name == "crash"] == [False]
 
 
-@pytest.mark.parametrize(("crash", "is_certain"), [(SEGFAULT, True), (EXCEPTION, True), (ABORT, False)])
+@pytest.mark.parametrize(
+    ("crash", "is_certain"), [(SEGFAULT, True), (EXCEPTION, True), (GLIBC_ASSERT, True), (ABORT, False)]
+)
 def test_a_run_may_stop_only_for_what_no_fault_can_excuse(crash, is_certain):
     online = Startup()
     for event in trace(("n0", "started", {}), ("n0", *crash, 5000)):
