@@ -68,6 +68,14 @@ class Timeline:
         begun = bisect_left(self._reconfigurations, before, key=lambda f: f.since)
         return self._reconfigurations[begun - 1] if begun else None
 
+    def has_member(self, node: str, first: int, last: int) -> bool:
+        """Return whether the membership faults certainly left a node in the cluster between the two times."""
+        if not self._reconfigurations:
+            return True
+        if (change := self.last_change(last)) is None:
+            return node in self._reconfigurations[0].detail.get("members", ())
+        return not overlaps(change, first, last) and node in change.evidence.get("after", ())
+
     def byzantine(self, before: int) -> set[str]:
         """Return the nodes that were made Byzantine before the given time."""
         return {node for node, since in self._byzantine.items() if since < before}

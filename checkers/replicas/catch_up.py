@@ -174,7 +174,11 @@ class CatchUp(FaultAware):
         )
 
     def _is_stuck(self, node: str, faults: Timeline, first: int, last: int) -> bool:
-        is_member = self._health.voters.includes(node, node, first, last)
+        voters = self._health.voters
+        if voters.known:
+            is_member = voters.includes(node, node, first, last)
+        else:
+            is_member = faults.has_member(node, first, last)
         return (
             any(node in group for group in self._groups(faults, first, last))
             and (is_member or self._can_fetch(node, first, last))

@@ -299,6 +299,25 @@ def test_a_spare_must_get_its_gossip_replica_from_a_member_that_knows_it(part, o
     assert types(run(CatchUp(), ops, *events, nodes=FIVE, founders=3, settle_s=1)) == found
 
 
+@pytest.mark.parametrize(
+    ("events", "verdict"),
+    [
+        (unready("n0", 5000), "valid"),
+        (unready("n4", 0), "valid"),
+        (unready("n3", 0, 6000), "valid"),
+        (unready("n3", 0), "invalid"),
+        (unready("n1", 0, 4500), "invalid"),
+    ],
+)
+def test_only_members_must_be_ready_where_the_nodes_do_not_report_the_members(events, verdict) -> None:
+    replacement = [
+        nemesis(5000, "membership", fault=0, phase="start", targets=["n0", "n3"], detail={"members": NODES}),
+        nemesis(5500, "membership", fault=0, phase="stop", evidence={"after": ["n1", "n2", "n3"]}),
+    ]
+    ops = history(down(0, 0), replacement, ["n2"], keys=1)
+    assert run(CatchUp(), ops, *events, nodes=FIVE, settle_s=1).verdict == verdict
+
+
 def restarts_unready(node: str, ready_ms: int) -> list[Event]:
     """Return the events of a program that is killed at 1 s, and is probed before it listens on its port again."""
     return [(node, "killed", {}, 1000), *unready(node, 1400, ready_ms), (node, "started", {}, 1500)]
