@@ -50,6 +50,13 @@ def test_each_second_fault_waits_for_a_moment_that_the_first_provokes():
         assert first.start_ms <= second.start_ms <= first.stop_ms
 
 
+def test_a_member_is_replaced_just_after_an_election_and_the_run_has_a_spare_for_it():
+    space = replace(RAFT, faults=FAULTS | {"membership": ["membership:replace"]})
+    changes = [second for _, second in pairs_of(space) if second.family == "membership"]
+    assert {change.trigger.kind for change in changes} == {"role"}
+    assert make_plan(replace(space.base, nemesis=[], faults=changes[:1])).spec.spares
+
+
 def test_a_protocol_gets_only_the_pairs_around_elections():
     assert {second.trigger.kind for _, second in pairs_of(RAFT)} == {"role"}
     assert all(make_plan(drawn(RAFT, seed)) for seed in range(10))

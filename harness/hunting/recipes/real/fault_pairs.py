@@ -2,7 +2,8 @@
 
 The first fault provokes a *recovery event*: an election, a failed write, or a renamed file such as a snapshot. The
 second one has that event as its trigger, so it needs no knowledge of the system's timing. It crashes a node or all of
-them, or it forces a change of the leader. A first fault on any one node is aimed at each role in turn (roles.py).
+them, forces a change of the leader, or replaces a member. A first fault on any one node is aimed at each role in turn
+(roles.py).
 """
 
 from __future__ import annotations
@@ -76,6 +77,7 @@ ELECTION = RecoveryEvent(
     (
         ("kill:leader", "leader"),
         ("power-loss:all", "all"),
+        ("membership:replace", "one"),
         ("power-loss:leader", "leader"),
         ("kill:all", "all"),
     ),
@@ -162,7 +164,7 @@ def _faults(pair: Pair, start_ms: int, failover_ms: int, draws: Stream) -> Itera
     # The first fault ends before the second one, or outlasts it.
     stop_ms = start_ms + failover_ms + draws.choice((0, OTHER_MS))
     yield replace(_fault(pair.first, pair.role.target(draws), start_ms, stop_ms), when_ready=True)
-    # A fault on the leader has to outlast a failover. All other second faults are crashes.
+    # A fault on the leader has to outlast a failover. All other second faults are brief.
     hold_ms = failover_ms if pair.second in _DEPOSING else CRASH_MS
     trigger = replace(pair.trigger, delay_ms=draws.choice(DELAYS_MS), hold_ms=hold_ms)
     # A node catches up once the first fault has healed.
