@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from itertools import takewhile
 from typing import NamedTuple
@@ -28,6 +29,8 @@ OPERATION_MAX = 30
 """how many characters of a maintenance operation a headline quotes; it may be a whole SQL statement"""
 FAULTS_MAX = 2
 """how many faults a headline names"""
+TIMESTAMP = re.compile(r"^(?:[^\s\d]*\d\S* +|[A-Z][a-z]{2} +){0,5}?\S*\d\d:\d\d:\d\d\S* +(?:[#*-] +)?(?=\S)")
+"""begins a log line, with any date and process id before the time. A summary has the run's own times"""
 NOUNS = {
     "kill": "a kill{of}",
     "pause": "a pause{of}",
@@ -118,10 +121,9 @@ def _operations(fault: Fault) -> str:
 def quoted(text: str, case: Case) -> str:
     """Make a node's words fit for a summary that others read. Of a JSON line, keep only the description."""
     redactor = Redactor([case.directory] if case.directory else [], public=case.nodes)
-    # A line begins with its time and origin, and ends with the innermost error.
-    return prose.without_middle(
-        printable(" ".join(redactor.text(crash_causes.description(text)).split())), ERROR_MAX
-    )
+    words = " ".join(redactor.text(crash_causes.description(text)).split())
+    # A line begins with its origin, and ends with the innermost error.
+    return prose.without_middle(printable(TIMESTAMP.sub("", words)), ERROR_MAX)
 
 
 def exit_at(case: Case, event: TraceEvent, events: Sequence[TraceEvent]) -> Exit:

@@ -35,6 +35,20 @@ def test_a_failed_start_leads_with_the_fault_and_the_error(tmp_path, why):
     assert told.also == []  # two checkers saw it
 
 
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ("28362:M 10 Jan 2027 01:59:37.135 # bad checksum", "bad checksum"),
+        ("2027/01/10 00:22:16 bad checksum", "bad checksum"),
+        ("2027-01-10T00:22:16.5Z bad checksum", "bad checksum"),
+        ("lease expired 00:22:16 ago", "lease expired 00:22:16 ago"),
+    ],
+)
+def test_a_title_omits_the_timestamp_of_a_log_line(tmp_path, line, error):
+    told = assert_supported(dead_node(tmp_path, f"exited with status 1: {line}"))
+    assert told.title.endswith(f"start: {error}.")
+
+
 def test_a_node_that_served_again_has_crashed(tmp_path):
     run = Run()
     power_loss(run)
