@@ -233,7 +233,7 @@ persist-queue-1.1.0:
   source: https://github.com/peter-wangxu/persist-queue/issues/180
   system: benchmarks/published/persist_queue_client.py
   embedded: true
-  symptoms: ["progress:no-progress-after-heal", "progress:*-unavailable", "progress:dead-node"]
+  symptoms: ["progress:no-progress-after-heal", "progress:*-unavailable", "progress:dead-node", "startup:panic"]
   flags: [--nodes=1]
   buggy: {install: {pip: [persist-queue==1.1.0]}}
 

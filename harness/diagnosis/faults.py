@@ -98,7 +98,7 @@ class Fault(msgspec.Struct):
     cut_links: list[tuple[str, str]] = []
     """The (sender, receiver) of each link that a step of a script cut."""
     is_idle: bool = False
-    """True if the fault's evidence says that it had no effect."""
+    """True if the fault's evidence says that it had no effect. Maintenance that failed may have had one."""
     why_not_felt: str = ""
     """The recorded reason why the fault does not count, if there is one."""
     is_observable: bool = True
@@ -275,7 +275,7 @@ def _fault(
         crashed=[n for n in fault.targets if LIFE in fault.takes or died(mapping(effects.get(n)))],
         forced=forced,
         sides=fault.sides,
-        is_idle=evidence.get("bit") is False and not fault.acted,
+        is_idle=evidence.get("bit") is False and not (fault.acted or evidence.get("operations")),
         why_not_felt=fault.idle if outcome == checkers.runs.fault_effect.MISSED else "",
         is_observable=fault.is_observable,
         clocks_read=str(evidence.get("clocks", "")),

@@ -11,6 +11,7 @@ from functools import partial
 from checkers.faults import away
 from checkers.faults import faults as recorded_faults
 from harness.errors import UsageError
+from harness.planning.checker_options import options_of
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.run_options import RETRIES, UNUSUAL_DATA, VALUE_BYTES
@@ -151,11 +152,13 @@ class _Run:
             exemptions=planned.sut.exemptions,
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
+        self._is_dead = False
+        """whether all nodes of a real cluster stayed down after the last heal, which fails the run"""
 
     @property
     def _has_real_time_violation(self) -> bool:
         """Whether a run on a real cluster has failed already. Waiting to prove an outage would then waste time."""
-        return self._online_checks.over() and not self._planned.spec.simulated
+        return self._is_dead or (self._online_checks.over() and not self._planned.spec.simulated)
 
     async def start(self, *, start_nodes: bool) -> bool:
         """Start the nodes and set up the workload. Return False if a defect of the system made the setup fail."""
@@ -242,6 +245,9 @@ class _Run:
         if self._routing is not None:
             self._routing.end(gone)
         await cluster.tend()  # This makes the repairs that the system expects from its operator.
+        self._is_dead = await _has_lost_all_nodes(planned, cluster)
+        if self._is_dead:
+            return gone
         await self._ending.rest()
         permanently_away = away(recorded_faults(self._ledger.faults))
         await _await_detection(planned, cluster, permanently_away)
@@ -272,7 +278,7 @@ class _Run:
             )
         final_calls = None if self._driver_calls is None else self._driver_calls.final
         await self._functions.finish(final_calls)
-        if spec.workload != drivers.NAME and not self._online_checks.over():
+        if spec.workload != drivers.NAME and not (self._online_checks.over() or self._is_dead):
             new_caller = caller_of(planned, cluster)
             await ProofOfService(planned, cluster, self._ledger, new_caller, self._triggers.unready).run()
         self._is_over = True
@@ -300,6 +306,15 @@ class _Run:
             await self._interpreter.run(phase_requests.final(planned, cluster, gone))
         if has_recovered:
             await repeat()
+
+
+async def _has_lost_all_nodes(planned: Plan, cluster: Cluster) -> bool:
+    """Return whether no real node runs or is about to, and the checker ``startup`` fails the run for that."""
+    if planned.spec.simulated or any(map(cluster.up, cluster.nodes)):
+        return False
+    if "startup" not in planned.sut.monitors or options_of(planned).get("exceptions_only"):
+        return False
+    return not any(state.up or state.starting for state in (await cluster.observe()).values())
 
 
 async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:

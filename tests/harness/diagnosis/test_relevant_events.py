@@ -95,6 +95,16 @@ def test_maintenance_is_told_with_the_operations_that_ran(tmp_path, chosen, ran)
     assert mentions(told.title, "migrate", *ran)
 
 
+@pytest.mark.parametrize(("operations", "is_told"), [({"verify": {"failed": 1}}, True), ({}, False)])
+def test_maintenance_that_failed_is_told_because_it_may_have_done_the_harm(tmp_path, operations, is_told):
+    run = Run()
+    run.fault(0, S, "start", "maintenance", targets=["n0"], detail={"operation": "verify"})
+    run.fault(0, 2 * S, "stop", "maintenance", evidence={"bit": False, "operations": operations})
+    read = run.does(3 * S, 4 * S, "n0", "read", None, 1)
+    told = assert_supported(write_real(run, tmp_path, invalid("mine", Anomaly("odd", read))))
+    assert mentions(told.title, "verify") == is_told
+
+
 @pytest.mark.parametrize(("written_s", "times"), [(3, [1, 20]), (10, [20])])
 def test_a_crash_just_before_a_lost_write_is_shown_however_late_the_loss(tmp_path, written_s, times):
     run = Run()
