@@ -112,7 +112,9 @@ class RealScheduler(Scheduler):
         self._undecided = UndecidedRuns()
         self._listed_values = ListedValues(self.space)
         self._spent_s = {False: self._state.spent_s, True: defaultdict(float)}
-        """The usual runs and those on a detour each divide their own time among the recipes."""
+        """The usual runs and those on a detour each divide their own time among the recipes. A usual run without a
+        failure counts for both, so that a detour begins with the recipes whose runs have been spoiled.
+        """
         self._spent_s_by_run: dict[int, defaultdict[str, float]] = {}
 
         opening = self._opening_run()
@@ -346,9 +348,11 @@ class RealScheduler(Scheduler):
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
         passed = self._first_pass.end(entry, self._undecided.must_repeat)
+        spent_s = self._spent_s_by_run.pop(entry.number, self._state.spent_s)
         if entry.use and not saturates(job.spec):  # A saturating run was charged in full when it began.
-            spent_s = self._spent_s_by_run.pop(entry.number, self._state.spent_s)
             spent_s[job.planned.recipe] += self.admission.displaced_s(self.space.base, entry.use)
+        if spent_s is self._spent_s[False] and not entry.failures:
+            self._spent_s[True][job.planned.recipe] += entry.elapsed_s
         effective_variants = [variant for variant, faults in entry.shapes.items() if faults.effective]
         aimed = first_pass.aimed_variants(self.space, job.spec)
         effective_aimed = [name for name, variant in aimed.items() if variant in effective_variants]

@@ -158,6 +158,16 @@ def test_most_runs_leave_out_the_trigger_and_the_summary_says_so(call, monkeypat
     assert mentions(text, "left out", trigger, state.known[0].id)
 
 
+def test_a_detour_does_not_begin_with_a_recipe_whose_runs_were_not_spoiled(call, monkeypatch):
+    made, _, state = scripted(call, monkeypatch, is_killed, 16)
+    recipes = [run.recipe for run in state.runs]
+    third_failure = [number for number, spec in enumerate(made) if is_killed(spec)][2]
+    first_pass_end = len(recipes) - recipes[::-1].index("first-pass")
+    detours = [number for number in range(max(third_failure + 1, first_pass_end), 16) if number % 4]
+    assert recipes[0] == "load"
+    assert recipes[detours[0]] != "load"
+
+
 def test_a_hunt_tries_each_listed_value_equally_often(call, monkeypatch):
     Path("db.py").write_text(CLIENT + LISTED)
     made, _, _ = scripted(call, monkeypatch, lambda _: False, 12)
