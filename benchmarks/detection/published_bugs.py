@@ -184,9 +184,17 @@ def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
     return environment
 
 
-def harness_python(bug: Bug, version: Version, directory: Path) -> Path:
-    """Return a Python with this one's packages and the drivers. PYTHONPATH would reach the system's Python too."""
-    drivers = [*bug.install.drivers, *version.install.drivers]
+def _project(root: Path) -> dict[str, Any]:
+    return dict(tomllib.loads((root / "pyproject.toml").read_text())["project"])
+
+
+def harness_python(bug: Bug, version: Version, directory: Path, root: Path = ROOT) -> Path:
+    """Return a Python with this one's packages, the drivers, and what only the harness in ``root`` depends on.
+
+    PYTHONPATH would reach the system's Python too.
+    """
+    dropped = sorted(set(_project(root)["dependencies"]) - set(_project(ROOT)["dependencies"]))
+    drivers = [*bug.install.drivers, *version.install.drivers, *dropped]
     if not drivers:
         return Path(sys.executable)
     python = _python_with(sys.executable, drivers, directory)
@@ -198,14 +206,14 @@ def harness_python(bug: Bug, version: Version, directory: Path) -> Path:
 def python_and_config(bug: Bug, version: Version, root: Path, directory: Path) -> tuple[Path, dict[str, Any]]:
     """Return the Python that runs the harness in ``root``, and the hunt's ``config``."""
     if not bug.embedded:
-        return harness_python(bug, version, directory), version.config
+        return harness_python(bug, version, directory, root), version.config
     pip = _pip_packages(bug, version)
-    project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
+    project = _project(root)
     if project["requires-python"] == ">=3.11":  # such a release runs the node on its own Python
         _quietly(sys.executable, "setup.py", "egg_info", cwd=root)  # it reads its version from there
         return _python_with(SYSTEM_PYTHON, [*pip, *project["dependencies"]], directory), version.config
     node_python = _python_with(SYSTEM_PYTHON, pip, directory)
-    return harness_python(bug, version, directory), version.config | {"python": str(node_python)}
+    return harness_python(bug, version, directory, root), version.config | {"python": str(node_python)}
 
 
 def _pip_packages(bug: Bug, version: Version) -> list[str]:
