@@ -70,15 +70,22 @@ class Timeline:
 
     def has_member(self, node: str, first: int, last: int) -> bool:
         """Return whether the membership faults certainly left a node in the cluster between the two times."""
-        if not self._reconfigurations:
-            return True
-        if (change := self.last_change(last)) is None:
-            return node in self._reconfigurations[0].detail.get("members", ())
-        return not overlaps(change, first, last) and node in change.evidence.get("after", ())
+        if active := [change for change in self._reconfigurations if overlaps(change, first, last)]:
+            return all(_keeps(change, node) for change in active)
+        if (change := self.last_change(last)) is not None:
+            return node in change.evidence.get("after", ()) or _keeps(change, node)
+        return all(node in change.detail.get("members", ()) for change in self._reconfigurations[:1])
 
     def byzantine(self, before: int) -> set[str]:
         """Return the nodes that were made Byzantine before the given time."""
         return {node for node, since in self._byzantine.items() if since < before}
+
+
+def _keeps(change: Fault, node: str) -> bool:
+    """Return whether a node was a member before a membership fault, and neither that nor its heal removed it."""
+    if any(f" {node}:" in str(line) for line in change.evidence.get("undone", ())):
+        return False
+    return node in change.detail.get("members", ()) and node not in change.detail.get("go", ())
 
 
 class Spans(dict[str, list[list[int]]]):

@@ -17,14 +17,13 @@ READ_MAX, MESSAGE_MAX = 1000, 120
 GAP = "\u2026"
 """stands for whatever varies"""
 
-C_ASSERTIONS = (
-    r"(?::\d+: (?P<function>.*): )?Assertion [`'](?P<condition>.*)' failed",  # glibc
-    r"Assertion failed: (?P<condition>.*) \(\S+: (?P<function>\w+): \d+\)",  # musl
-)
+C_ASSERTION = re.compile(r":\d+: .*: Assertion `.*' failed\.|Assertion failed: .* \(\S+: \w+: \d+\)")
+"""exactly what ``assert`` of glibc or musl prints. Checks that release builds keep have other forms"""
 ASSERTIONS = tuple(
     re.compile(pattern)
     for pattern in (
-        *C_ASSERTIONS,
+        r"(?::\d+: (?P<function>.*): )?Assertion [`'](?P<condition>.*)' failed",  # glibc
+        r"Assertion failed: (?P<condition>.*) \(\S+: (?P<function>\w+): \d+\)",  # musl
         r"==> \S+ '(?P<condition>.*)' is not true",  # Redis
         r'TRAP: [Ff]ailed ?Assert\w*\("(?P<condition>.*?)"\)?, File',  # PostgreSQL
         r"panicked at .*assertion failed: (?P<condition>.*?)(?:', \S+:\d+)?$",  # Rust
@@ -139,7 +138,7 @@ def is_signal(cause: str) -> bool:
 
 def is_c_assertion(line: str) -> bool:
     """Return whether a line reports a failed ``assert`` of C or C++."""
-    return any(re.search(pattern, line[:READ_MAX]) for pattern in C_ASSERTIONS)
+    return C_ASSERTION.search(line[:READ_MAX]) is not None
 
 
 def failed_assertion(condition: str) -> str:

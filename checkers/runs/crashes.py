@@ -348,7 +348,7 @@ def _may_cause(fault: Fault, crash: Crash) -> bool:
     """Linux itself sends SIGSEGV to a program that it cannot load within a memory limit."""
     if crash.gravity is Gravity.SEGFAULT:
         return fault.kind == "resource:memory" and not crash.had_started
-    return crash.gravity not in _NEVER_DUE_TO_FAULTS
+    return all(_gravity(event) not in _NEVER_DUE_TO_FAULTS for event in crash.events)
 
 
 def damage_of(fault: Fault, node: str) -> Mapping[str, Any]:

@@ -29,7 +29,9 @@ OPERATION_MAX = 30
 """how many characters of a maintenance operation a headline quotes; it may be a whole SQL statement"""
 FAULTS_MAX = 2
 """how many faults a headline names"""
-TIMESTAMP = re.compile(r"^(?:[^\s\d]*\d\S* +|[A-Z][a-z]{2} +){0,5}?\S*\d\d:\d\d:\d\d\S* +(?:[#*-] +)?(?=\S)")
+TIMESTAMP = re.compile(
+    r"^\[?(?:\d[\w:/.-]* |[A-Z][a-z]{2} ){0,5}?(?:[\d-]+T)?\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-][\d:]+)?\]? (?:[#*-] )?"
+)
 """begins a log line, with any date and process id before the time. A summary has the run's own times"""
 NOUNS = {
     "kill": "a kill{of}",

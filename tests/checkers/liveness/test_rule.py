@@ -310,12 +310,24 @@ def test_a_spare_must_get_its_gossip_replica_from_a_member_that_knows_it(part, o
     ],
 )
 def test_only_members_must_be_ready_where_the_nodes_do_not_report_the_members(events, verdict) -> None:
+    detail = {"members": NODES, "go": ["n0"]}
     replacement = [
-        nemesis(5000, "membership", fault=0, phase="start", targets=["n0", "n3"], detail={"members": NODES}),
+        nemesis(5000, "membership", fault=0, phase="start", targets=["n0", "n3"], detail=detail),
         nemesis(5500, "membership", fault=0, phase="stop", evidence={"after": ["n1", "n2", "n3"]}),
     ]
     ops = history(down(0, 0), replacement, ["n2"], keys=1)
     assert run(CatchUp(), ops, *events, nodes=FIVE, settle_s=1).verdict == verdict
+
+
+@pytest.mark.parametrize(("node", "verdict"), [("n0", "valid"), ("n1", "invalid"), ("n2", "valid")])
+def test_an_unfinished_change_excuses_only_the_members_that_it_may_have_removed(node, verdict) -> None:
+    detail = {"members": NODES, "go": ["n0"]}
+    unfinished = [
+        nemesis(500, "membership", fault=0, phase="start", targets=["n0"], detail=detail),
+        nemesis(1000, "membership", fault=0, phase="stop", evidence={"undone": ["remove n2: timed out"]}),
+    ]
+    ops = history(down(0, 0), unfinished, ["n3"], keys=1)
+    assert run(CatchUp(), ops, *unready(node, 1500), nodes=FIVE, settle_s=1).verdict == verdict
 
 
 def restarts_unready(node: str, ready_ms: int) -> list[Event]:

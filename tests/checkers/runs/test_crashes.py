@@ -109,6 +109,7 @@ def test_a_node_that_has_served_is_not_starting():
         (EXCEPTION, ["exception"]),
         (GLIBC_ASSERT, ["crash"]),
         (MUSL_ASSERT, ["crash"]),
+        (inner(line="Assertion 'r >= 0' failed at src/x.c:12, function f(). Aborting."), []),  # data
         (inner(line="F0102 log.cc:87] Check failed: status.ok()"), []),
     ],
 )

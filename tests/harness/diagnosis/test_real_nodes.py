@@ -42,6 +42,8 @@ def test_a_failed_start_leads_with_the_fault_and_the_error(tmp_path, why):
         ("2027/01/10 00:22:16 bad checksum", "bad checksum"),
         ("2027-01-10T00:22:16.5Z bad checksum", "bad checksum"),
         ("lease expired 00:22:16 ago", "lease expired 00:22:16 ago"),
+        ("00:11:22:33:44:55 is taken", "00:11:22:33:44:55 is taken"),
+        ('{"ts":"2027-01-10T00:22:16Z","x":"disk full"}', '{"ts":"2027-01-10T00:22:16Z","x":"disk full"}'),
     ],
 )
 def test_a_title_omits_the_timestamp_of_a_log_line(tmp_path, line, error):
