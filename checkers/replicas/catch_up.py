@@ -174,16 +174,17 @@ class CatchUp(FaultAware):
         )
 
     def _is_stuck(self, node: str, faults: Timeline, first: int, last: int) -> bool:
-        voters = self._health.voters
-        if voters.known:
-            is_member = voters.includes(node, node, first, last)
-        else:
-            is_member = faults.has_member(node, first, last)
+        is_member = self._is_member(node, faults, first, last)
         return (
             any(node in group for group in self._groups(faults, first, last))
             and (is_member or self._can_fetch(node, first, last))
             and not self._health.positions.catching_up([node], first, last)
         )
+
+    def _is_member(self, node: str, faults: Timeline, first: int, last: int) -> bool:
+        if self._health.voters.known:
+            return self._health.voters.includes(node, node, first, last)
+        return faults.has_member(node, first, last)
 
     def _can_fetch(self, node: str, first: int, last: int) -> bool:
         """Return whether a node lacked its replica, although it had joined and a ready node could send it one."""
