@@ -245,7 +245,7 @@ class _Run:
         if self._routing is not None:
             self._routing.end(gone)
         await cluster.tend()  # This makes the repairs that the system expects from its operator.
-        self._is_dead = await _has_lost_all_nodes(planned, cluster)
+        self._is_dead = await _has_lost_all_nodes(planned, cluster, gone)
         if self._is_dead:
             return gone
         await self._ending.rest()
@@ -308,13 +308,19 @@ class _Run:
             await repeat()
 
 
-async def _has_lost_all_nodes(planned: Plan, cluster: Cluster) -> bool:
-    """Return whether no real node runs or is about to, and the checker ``startup`` fails the run for that."""
+async def _has_lost_all_nodes(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> bool:
+    """Return whether no real node runs or is about to, and the checker ``startup`` fails the run for that.
+
+    It does not if all nodes are ``gone`` or out of reach, so another one must have been seen to exit.
+    """
     if planned.spec.simulated or any(map(cluster.up, cluster.nodes)):
         return False
     if "startup" not in planned.sut.monitors or options_of(planned).get("exceptions_only"):
         return False
-    return not any(state.up or state.starting for state in (await cluster.observe()).values())
+    states = await cluster.observe()
+    if any(state.up or state.starting for state in states.values()):
+        return False
+    return any(state.exit_status is not None for node, state in states.items() if node not in gone)
 
 
 async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:
