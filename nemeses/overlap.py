@@ -82,9 +82,9 @@ class FaultView:
         self._claims.of(DOWN, node)[self] = True
         await self._port.stop(node)
 
-    async def power_loss(self, node: str) -> None:
+    async def power_loss(self, node: str, *, may_tear: bool = True) -> None:
         self._claims.of(DOWN, node)[self] = True
-        await self._port.power_loss(node)
+        await self._port.power_loss(node, may_tear=may_tear)
 
     async def remove(self, node: str, *, keeps_files: bool = False) -> None:
         self._claims.of(DOWN, node)[self] = True

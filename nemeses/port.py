@@ -290,8 +290,11 @@ class WallClockPort(ClockPort, Protocol):
 class PowerPort(ProcessPort, Protocol):
     """Discards the writes that a node has not synced."""
 
-    async def power_loss(self, node: str) -> None:
-        """Kill the node, and discard some or all of its unsynced writes. Does nothing if it is down."""
+    async def power_loss(self, node: str, *, may_tear: bool = True) -> None:
+        """Kill the node, and discard some or all of its unsynced writes. Does nothing if it is down.
+
+        Without ``may_tear``, each file of a third-party node loses all of them.
+        """
         ...
 
 

@@ -699,7 +699,7 @@ class LiveCluster(LiveRuntime):
     def is_kept_down(self, node: str) -> bool:
         return node in self._roster.kept_down
 
-    async def power_loss(self, node: str) -> None:
+    async def power_loss(self, node: str, *, may_tear: bool = True) -> None:
         """Kill the node and discard what it has not synced (nodes/power.py)."""
         if "power-loss" not in self.capabilities:
             raise UsageError(
@@ -715,7 +715,7 @@ class LiveCluster(LiveRuntime):
                 finally:
                     member.losing_power = False
                 ended_ns = time.monotonic_ns()
-                lost = await member.runner.lose_power(self._power[node])
+                lost = await member.runner.lose_power(self._power[node], may_tear=may_tear)
                 member.lost_bytes += lost
                 self.note(node, "power_lost", {"lost_bytes": lost}, ended_ns)
 

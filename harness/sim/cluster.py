@@ -526,7 +526,8 @@ class SimCluster:
         self._roster.kept_down.add(node)
         await self.kill(node)
 
-    async def power_loss(self, node: str) -> None:
+    async def power_loss(self, node: str, *, may_tear: bool = True) -> None:
+        del may_tear  # only for third-party nodes
         if self._nodes[node].up:
             self._nodes[node].lose_power()
 

@@ -2,32 +2,53 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractAsyncContextManager
+
+from msgspec.structs import replace
+
 from nemeses.crash import NEEDS, crashing, observed, shapes
-from nemeses.family import LIFE, Family, Words
+from nemeses.draws import Draws
+from nemeses.family import LIFE, Effect, Family, Parameter, Words
+from nemeses.fault import Fault
 from nemeses.phrases import Phrase
 from nemeses.port import PowerPort
 from splitbrain_io.english import listing
 
+TORN_WRITES, SOME, NONE = "torn_writes", "some", "none"
+_TORN_WRITES = Parameter(
+    TORN_WRITES,
+    0,
+    0,
+    lambda _: SOME,
+    choices=(SOME, NONE),
+    doc="with `none`, each file of a third-party node loses all of its unsynced data (default: `some`)",
+    optional=True,
+)
+_WEIGHTS = {
+    "one": 1,
+    "minority": 1,
+    "majority": 3,
+    "all": 5,
+    "leader": 3,
+    "followers": 1,
+    "random": 1,
+    "rolling": 1,
+    "new-leader": 1,
+    "crash-loop": 8,
+}
+
+
+def _applied(fault: Fault, port: PowerPort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
+    may_tear = fault.parameters.get(TORN_WRITES) != NONE
+    applied = crashing(lambda port, node: port.power_loss(node, may_tear=may_tear), needs_files=True)
+    return applied(fault, port, stream)
+
+
 FAMILY = Family(
     "power-loss",
     "machines lose power, and data that was not fsynced is lost",
-    shapes(
-        {
-            "one": 1,
-            "minority": 1,
-            "majority": 3,
-            "all": 5,
-            "leader": 3,
-            "followers": 1,
-            "random": 1,
-            "rolling": 1,
-            "new-leader": 1,
-            "crash-loop": 8,
-        },
-        "power-loss",
-        (30, 120),
-    ),
-    crashing(lambda port, node: port.power_loss(node), needs_files=True),
+    tuple(replace(shape, parameters=(_TORN_WRITES,)) for shape in shapes(_WEIGHTS, "power-loss", (30, 120))),
+    _applied,
     takes=(LIFE,),
     needs=NEEDS,
     uses=(PowerPort,),

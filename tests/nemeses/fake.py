@@ -136,7 +136,8 @@ class FakePort:
     async def stop(self, node: str) -> None:
         await self.kill(node)
 
-    async def power_loss(self, node: str) -> None:
+    async def power_loss(self, node: str, *, may_tear: bool = True) -> None:
+        del may_tear  # only for third-party nodes
         assert self.states[node].up
         if self._may("power_loss", node):
             self.states[node].up = self.states[node].paused = False

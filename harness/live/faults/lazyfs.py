@@ -98,9 +98,10 @@ class Lossy:
             self._process = server.fork(arguments, streams)
         await self._answer("mounted")
 
-    async def lose(self, seed: int) -> dict[str, Any]:
+    async def lose(self, seed: int, *, may_tear: bool = True) -> dict[str, Any]:
         """Simulate a power loss after a kill. Return the fields of ``unsynced.Lost``. Raises StartError."""
-        return msgspec.json.decode(await self._ask(f"lose {seed}", "lost", "mounted"), type=dict[str, Any])
+        answer = await self._ask(f"lose {seed} {may_tear:d}", "lost", "mounted")
+        return msgspec.json.decode(answer, type=dict[str, Any])
 
     async def drop_cache(self) -> dict[str, Any]:
         """Lose what failed syncs have left only in the cache, while the node is down. Otherwise as ``lose``."""

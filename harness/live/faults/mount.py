@@ -9,7 +9,7 @@ reads commands from stdin and replies on stdout:
 | in | out |
 |---|---|
 | | `mounted`, whenever the folder has been mounted |
-| `lose SEED` | `lost` and the losses as JSON; then the folder is mounted again |
+| `lose SEED MAY_TEAR` | `lost` and the losses as JSON; then the folder is mounted again |
 | `drop` | the same, but only the pages of failed syncs are lost |
 | `trouble JSON` | sets a `DiskTrouble`; then as `count` |
 | `restart` | resets the count of syncs; then as `count` |
@@ -110,7 +110,8 @@ class Mount:
 
     def _obey(self, command: str, argument: str = "") -> None:
         if command == "lose":
-            self._loss = partial(self._disk.lose, Streams(int(argument)).stream("unsynced"))
+            seed, may_tear = map(int, argument.split())
+            self._loss = partial(self._disk.lose, Streams(seed).stream("unsynced"), may_tear=bool(may_tear))
             self._unmount()
             return
         if command == "drop":

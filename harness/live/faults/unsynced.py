@@ -435,7 +435,7 @@ class Disk:
                 _lose(path, rest, [], None, lost)
         self.has_stale_cache = False
 
-    def lose(self, draws: Draws) -> Lost:
+    def lose(self, draws: Draws, *, may_tear: bool = True) -> Lost:
         """Simulate a power loss by discarding or tearing unsynced changes. No file may be open."""
         lost = Lost(syncs=self.syncs)
         self.syncs = 0
@@ -449,7 +449,7 @@ class Disk:
             self._journal.commit()
             for path, found in walk(self.root):
                 if (file := self._files.pop(found.st_ino, None)) is not None:
-                    _lose(path, file, resizes.get(found.st_ino, []), draws, lost)
+                    _lose(path, file, resizes.get(found.st_ino, []), draws if may_tear else None, lost)
             self._files.clear()
             return self._summarized(lost)
 

@@ -150,7 +150,8 @@ class HostRunner(Runner):
 
     # --- disk and memory faults -------------------------------------------------------------------------
 
-    async def lose_power(self, draws: Stream) -> int:
+    async def lose_power(self, draws: Stream, *, may_tear: bool = True) -> int:
+        del may_tear  # only for third-party nodes
         seed = draws.bits()
         return await self._on_host(power.lose_power, self._data, self.machine.packages, seed) or 0
 

@@ -21,7 +21,8 @@ class LocalRunner(Runner):
 
     has_local_data = True
 
-    async def lose_power(self, draws: Stream) -> int:
+    async def lose_power(self, draws: Stream, *, may_tear: bool = True) -> int:
+        del may_tear  # only for third-party nodes
         return await asyncio.to_thread(lose_power, self.folder / "data", draws)
 
     async def on_data(self, act: Callable[..., T], *arguments: Any) -> T:

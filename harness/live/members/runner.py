@@ -152,7 +152,7 @@ class Runner(ABC):
         """Fill in what that file system has seen."""
 
     @abstractmethod
-    async def lose_power(self, draws: Stream) -> int:
+    async def lose_power(self, draws: Stream, *, may_tear: bool = True) -> int:
         """Discard unsynced data of the stopped node, as a power loss would. Return the number of bytes lost."""
 
     @abstractmethod

@@ -482,11 +482,11 @@ class ProcessRunner(LocalRunner):
         if self._disk is not None:
             await self._disk.fill(observed)
 
-    async def lose_power(self, draws: Stream) -> int:
+    async def lose_power(self, draws: Stream, *, may_tear: bool = True) -> int:
         if self._disk is None:  # a protocol's node keeps its own record of what it has synced
             return await super().lose_power(draws)
         if self._namespace is not None:
             self._namespace.memory.close()
-        lost = await self._disk.lose(draws.between(0, SEED_MAX))
+        lost = await self._disk.lose(draws.between(0, SEED_MAX), may_tear=may_tear)
         self.listener.note(self.name, "unsynced", lost)
         return int(lost["lost_bytes"])

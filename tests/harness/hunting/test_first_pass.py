@@ -161,3 +161,11 @@ def test_a_variant_without_an_effect_gets_three_runs():
         is_wanted.append("link:loss" not in state.variants)
     assert is_wanted == [True, True, False]
     assert {"kill:one", "pause:one"} <= state.variants
+
+
+@pytest.mark.parametrize(("system", "parameters"), [("db.py", {"torn_writes": "none"}), ("raft", {})])
+def test_the_first_power_losses_of_a_third_party_system_tear_no_writes(system, parameters):
+    space = replace(WIDE, base=replace(BASE, system=system))
+    losses = [fault for spec in specs(space) for fault in spec.faults if fault.family == "power-loss"]
+    assert losses
+    assert all(fault.parameters == parameters for fault in losses)

@@ -29,6 +29,7 @@ from nemeses.family import LIFE, Family, Shape, Slot, single
 from nemeses.fault import Fault
 from nemeses.schedule import FIRST_MS, may_depose, outlasting_ms
 from nemeses.types.disk import DELAY_US_MAX
+from nemeses.types.power_loss import NONE, TORN_WRITES
 
 RECIPE = "first-pass"
 """the recipe of these runs"""
@@ -402,6 +403,9 @@ def _in_turn(
         if name == STALL:
             target = roles(space)[0].target(draws)
             fault = replace(fault, target=target, parameters={"delay_us": 1000 * _stall_ms(space)})
+        if name in POWER_LOSS and space.system.is_probed:
+            # A node that refuses to start after a torn write would hide the writes that it has lost.
+            fault = replace(fault, parameters={TORN_WRITES: NONE})
         if name in run.roles:
             fault = replace(fault, target=run.roles[name].target(draws))
         if not space.system.has_leader and name not in space.nemesis:

@@ -323,6 +323,14 @@ def test_a_torn_append_ends_at_a_block_and_a_torn_overwrite_changes_blocks(disk:
     assert 5 < torn < 35
 
 
+def test_a_loss_that_may_not_tear_leaves_exactly_the_synced_data(disk: Disk) -> None:
+    for seed in range(20):
+        put(disk, f"f{seed}", b"old", sync=True)
+        put(disk, f"f{seed}", b"n" * 20 * BLOCK)
+        assert not disk.lose(Streams(seed).stream("test"), may_tear=False).torn
+        assert contents(disk)[f"f{seed}"] == b"old"
+
+
 NAMES = st.sampled_from(["a", "b", "d/a", "e/a"])
 FOLDERS = st.sampled_from(["d", "e", "d/c"])
 
