@@ -230,8 +230,9 @@ class Checkup:
                 )
         is_named = bool(space.system.workloads or self.subject.choices.workloads)
         has_others = bool(working) and not (is_named or space.base.simulated)
-        declaration = f"declare __splitbrain__ = {{'workloads': {working}}}"
-        remedy = declaration if space.system.has_client else f"pass --workload {','.join(working)}"
+        others = list(dict.fromkeys([*working, *untried]))
+        declaration = f"declare __splitbrain__ = {{'workloads': {others}}}"
+        remedy = declaration if space.system.has_client else f"pass --workload {','.join(others)}"
         advice = f"; if the system does not support it, {remedy}" if has_others else ""
         for name, text in wrong.items():
             if name in mistakes:
