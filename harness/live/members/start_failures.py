@@ -63,7 +63,8 @@ CAUSES = (
         r"flag provided but not defined|is not a valid flag|bad directive|requires an argument|needs an argument",
         "it rejects a flag or a setting of its command",
     ),
-    Cause(r"No module named|Cannot find module", "it lacks a package, so install that"),
+    Cause(r"No module named", "it lacks a package, so install that (your own project with `pip install -e`)"),
+    Cause(r"Cannot find module", "it lacks a package, so install that"),
     Cause(
         r"(failed to execute|cannot run) .*No such file|: (command )?not found$|^env: .*No such file",
         "its program was not found, so install that, or add its directory to PATH",
