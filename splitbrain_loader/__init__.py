@@ -65,12 +65,15 @@ class UserFile:
         """for names that the user chooses, such as a model's; settings are never read from it"""
 
 
-def load(name: str) -> UserFile:
-    """Run a Python file, unless it has run and not changed since. Raises UserFileError."""
+def load(name: str, *, is_only_file: bool = False) -> UserFile:
+    """Run a Python file, unless it has run and not changed since. Raises UserFileError.
+
+    If it ``is_only_file`` that this process loads, its module has the same name in every version of the file.
+    """
     path = Path(name).absolute()
     if not path.is_file():
         raise UserFileError(f"{name}: no such file; expected a Python file")
-    return _run(name, path, path.stat().st_mtime_ns)
+    return _run(name, path, 0 if is_only_file else path.stat().st_mtime_ns)
 
 
 @cache

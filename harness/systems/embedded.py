@@ -30,6 +30,7 @@ from harness.systems.port import (
     CRASH,
     FAILURES,
     UNSERVED,
+    ClientBugError,
     Place,
     RefusedError,
     UnknownError,
@@ -66,10 +67,6 @@ class Embedded:
     """
 
 
-class ClientBugError(Exception):
-    """An exception inside the node that the client file has not listed as an unknown outcome."""
-
-
 class Remote:
     """The client in the harness: it forwards requests to an embedded ``Client``."""
 
@@ -103,7 +100,7 @@ class Remote:
             case {"unusable": text}:
                 raise UnusableClientError(text)
             case _:
-                raise ClientBugError(f"in the node, {answer['bug']}")
+                raise ClientBugError(answer["bug"])
 
     def close(self) -> None:
         self._lines.close()
@@ -212,7 +209,7 @@ class Session:
             return {"code": CRASH, "text": text, **sent_before(e)}
         except Exception as e:  # noqa: BLE001  the harness ends the run with this message
             traceback.print_exc()
-            return {"bug": blame("invoke" if is_open else "open", e)}
+            return {"bug": blame(f"client on {request['type']}" if is_open else "open", e)}
 
     def _open(self, attributes: Mapping[str, Any]) -> dict[str, Any]:
         client = self._make()
@@ -238,7 +235,8 @@ def main(versions: Sequence[str] = ()) -> None:
     sys.path[:0] = [*versions, *filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))]
     file, address, directory = sys.argv[1:]
     try:
-        declared = load(file).settings
+        # The library may store the names of the file's functions and classes, which another version must find.
+        declared = load(file, is_only_file=True).settings
     except UserFileError as e:
         sys.exit(f"error: {e}")
     settings = {**declared, "Client": maintenance.client_of(declared)}

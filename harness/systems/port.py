@@ -42,7 +42,7 @@ FAILURES = (OSError, EOFError, TimeoutError, ValueError, HTTPException, Subproce
 
 def blame(what: str, error: BaseException) -> str:
     """Describe an exception from user code, with its file and line. ``what`` names the function that raised it."""
-    if isinstance(error, UnusableClientError):
+    if isinstance(error, UnusableClientError | ClientBugError):
         return str(error)
     if isinstance(error, UnknownError) and error.__cause__ is not None:
         error = error.__cause__
@@ -95,6 +95,10 @@ class UnknownError(RequestError):
 
 class UnusableClientError(Exception):
     """The client file cannot work as it is. The message is complete, and says what to change."""
+
+
+class ClientBugError(Exception):
+    """An embedded client raised an exception that is no known outcome. The message is its ``blame`` in the node."""
 
 
 class NotReadyError(UnknownError):

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import re
 import signal
 import socket
 import socketserver
@@ -85,6 +86,17 @@ def test_a_bug_in_the_client_is_named_with_its_line(call):
     assert called.code != 0
     assert "elemnts" in called.out + called.err
     assert "db.py, line 9" in called.out + called.err
+
+
+def test_each_version_of_the_client_file_has_the_same_module_name_in_the_node(call):
+    names = set()
+    for version in ("one", "two"):
+        called = run(
+            call, f"{IN_MEMORY}print('module', __name__, flush=True)  # {version}", "--time-limit", "0.5"
+        )
+        assert called.code == 0, called
+        names.update(re.findall(r"module (\S+)", Path("store/latest/nodes/n0/stderr.log").read_text()))
+    assert len(names) == 1
 
 
 def test_a_command_is_rejected(call):
