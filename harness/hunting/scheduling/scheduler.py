@@ -39,7 +39,6 @@ from harness.hunting.search_space.steering import NO_DETOUR, USUAL_ONE_IN, Detou
 from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
-from harness.planning.traits import traits_of
 from harness.running.faults.crash_point_counts import PointTally, tally_file
 from harness.running.verdict import unused_versions
 from splitbrain_io.english import count
@@ -369,9 +368,9 @@ class Scheduler(WorkSource, ABC):
         remedy = "omit --first" if stopped_at_first else "allow more --minutes"
         not_retried = self.retries.unconfirmed(remedy)
         starved = [run for run in runs if run.undecided == "starved"]
-        # A program that spins or takes all memory ends its guest, where it would otherwise have failed a check.
-        lost_guest = [run for run in runs if run.undecided == "run" and traits_of(run.env).is_guest]
-        undecided = [f"{run.why} (see {run.folder})" for run in starved + lost_guest]
+        # The system may be the reason for an early end: its data can make a client raise, and it can exhaust a guest.
+        ended_early = [run for run in runs if run.undecided == "run"]
+        undecided = [f"{run.why} (see {run.folder})" for run in starved + ended_early[:1]]
         return not_retried + undecided
 
     @property

@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 import splitbrain
+from checkers.result import Result
 from harness.cli import hunt
 from harness.executing.time_and_memory_limits import SpentError
 from harness.hunting.preparing import preparation
@@ -88,6 +89,16 @@ def test_a_fault_type_needs_a_run_with_a_verdict(real, unknown_runs, code):
 
     found, result = real("--runs=14", judge=judge)
     assert (found, "clock" in result) == (code, code == 2)
+
+
+@pytest.mark.parametrize(("checker", "code"), [("linearizability", 0), ("run", 2)])
+def test_one_run_that_the_client_ended_keeps_a_hunt_from_passing(real, monkeypatch, checker, code):
+    def result(verdict, _checker, *rest):
+        return Result(verdict, checker, *rest)
+
+    runs = itertools.count()
+    monkeypatch.setattr("tests.harness.campaigns.fakes.Result", result)
+    assert real("--runs=14", judge=lambda _: "unknown" if next(runs) == 12 else "valid")[0] == code
 
 
 def interrupt(*_, **__):
