@@ -7,6 +7,8 @@ from dataclasses import replace as replace_fields
 
 from msgspec.structs import replace
 
+from harness.bisecting.history import History
+from harness.bisecting.search import Search
 from harness.errors import UsageError
 from harness.failures.record import Record
 from harness.failures.repeating import Trial, Trials, attempt
@@ -19,15 +21,18 @@ from harness.storage.bisection import Counts
 
 SIMULATED_RATE_MAX = 0.05
 """Simulated runs are cheap, and often fail much more rarely with other seeds than their record suggests."""
+REAL_RATE_MIN = 0.2
+"""Real runs are slow, and a reproducer often fails far more often than the random runs that its record counts."""
 AHEAD_MAX = 4
 """Free clusters make up to this many times the runs that the search has asked for. More would only slow those."""
 
 
-def expected_rate(record: Record, spec: RunSpec) -> float:
-    """Return the share of the reproducer's runs that a search should first expect to fail."""
+def search_for(record: Record, spec: RunSpec, history: History) -> Search:
+    """Return a search for a failure whose reproducer is ``spec``."""
     failed, runs = record.rate
     rate = (failed + 1) / (runs + 2)
-    return min(rate, SIMULATED_RATE_MAX) if spec.simulated else rate
+    expected = min(rate, SIMULATED_RATE_MAX) if spec.simulated else max(rate, REAL_RATE_MIN)
+    return Search(history, expected, lowest_rate=rate)
 
 
 class CommitRuns:

@@ -63,13 +63,17 @@ class _Rate(NamedTuple):
 class Search:
     """Call ``next_step`` and ``add`` in turn. ``result`` says what is known at any time."""
 
-    def __init__(self, history: History, recorded_rate: float) -> None:
-        """The recorded rate counts for only one failure, because it was measured on other code or another machine."""
+    def __init__(self, history: History, recorded_rate: float, lowest_rate: float = 1.0) -> None:
+        """The recorded rate counts for only one failure, because it was measured on other code or another machine.
+
+        If the failure may be as rare as ``lowest_rate``, the bad commit gets more runs to show it.
+        """
         self.history = history
         self.counts: dict[str, Counts] = {}
         """the commits that have been tried"""
         self._broken: set[str] = set()
         self._prior = _Rate(1, 1 / recorded_rate)
+        self._runs_at_bad = max(EXPECTED_AT_BAD / min(recorded_rate, lowest_rate), PATIENCE[-1])
 
     def add(self, commit: str, counts: Counts) -> None:
         self.counts.setdefault(commit, Counts()).add(counts)
@@ -127,8 +131,7 @@ class Search:
     def _next_commit(self) -> str | None:
         history, suspect = self.history, self.suspect()
         if suspect is None:
-            runs = self.counts.get(history.bad, Counts()).runs
-            is_exhausted = runs >= max(EXPECTED_AT_BAD * self._prior.misses, PATIENCE[-1])
+            is_exhausted = self.counts.get(history.bad, Counts()).runs >= self._runs_at_bad
             return None if is_exhausted or self._is_failing_to_run(history.bad) else history.bad
         if suspect not in history.parents:
             return None

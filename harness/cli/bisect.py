@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from harness.bisecting.commit_runs import CommitRuns, expected_rate
+from harness.bisecting.commit_runs import CommitRuns, search_for
 from harness.bisecting.git_history import read_history, read_subjects
 from harness.bisecting.search import Search
 from harness.campaigns.output.time_left import left_text
@@ -64,7 +64,7 @@ def bisect(
         say(
             f"searching {count(len(history.parents), 'commit')} in {label(history.good)}..{label(history.bad)}"
         )
-        search = Search(history, expected_rate(record, spec))
+        search = search_for(record, spec, history)
         directory = where.new(f"failure-{record.id}", spec.seed, latest=False)
         try:
             _search(

@@ -3,9 +3,12 @@
 import pytest
 
 from benchmarks.detection.bisection import SITUATIONS, linear, measure, searched
+from harness.bisecting.commit_runs import search_for
 from harness.bisecting.history import History
 from harness.bisecting.search import Search
 from harness.failures import bisection_wording as wording
+from harness.failures.record import Record
+from harness.planning.spec import RunSpec
 from harness.storage.bisection import Counts
 from tests.sample_size import sized
 
@@ -143,3 +146,21 @@ def test_a_branch_is_not_blamed_for_what_it_had_when_it_forked():
 
     result = bisect(run, History({"a": ["fork"], "b": ["a"]}, "good", "b"))
     assert (result.outcome, hashes(result.suspects)) == ("older", ["fork"])
+
+
+def search_for_one_run_in_200():
+    record = Record(id="abc", title="", system="db.py", key="", failed_runs=1, runs=200)
+    return search_for(record, RunSpec(env="process"), linear(16))
+
+
+def test_a_real_reproducer_that_always_fails_needs_few_runs_however_rare_the_failure_was():
+    search = search_for_one_run_in_200()
+    result = searched(search, lambda commit: Counts(failed=1) if int(commit) >= 7 else Counts(passed=1))
+    assert [commit.hash for commit in result.suspects] == ["7"]
+    assert sum(counts.runs for counts in search.counts.values()) < 50
+
+
+def test_the_bad_commit_gets_the_runs_that_a_rare_failure_needs():
+    search = search_for_one_run_in_200()
+    assert searched(search, lambda _: Counts(passed=1)).outcome == "absent"
+    assert search.counts["16"].runs > 1000
