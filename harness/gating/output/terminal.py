@@ -44,7 +44,8 @@ def lines(decision: Decision, report: Path) -> list[TerminalLine]:
     ending = _verdict_lines(decision, report)
     if decision.blocking_sections:
         label, remark = "also", summary.skipped_after_failure(decision)
-        ending = [*_evidence_lines(points[0]), *ending, *_next_steps(points)]
+        verdict, *rest = ending
+        ending = [verdict, *_evidence_lines(points[0]), *rest, *_next_steps(points)]
     else:
         tolerated = "; ".join(summary.tolerated(decision))
         label, remark = "warning", shorten(tolerated, COLUMNS, placeholder=" ... (see the report)")
