@@ -23,7 +23,7 @@ STATES = ("open", "regression", "accepted", "fixed")
 COMMIT_DIGITS = 7
 
 MinutesOption = Annotated[
-    float, typer.Option(min=0.01, max=10_000, help="Time limit of the runs, in minutes.", metavar="N")
+    float, typer.Option(min=0.01, max=10_000, help="Time limit for each failure, in minutes.", metavar="N")
 ]
 
 
