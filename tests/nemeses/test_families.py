@@ -176,6 +176,24 @@ def test_power_loss_counts_the_bytes_of_this_fault_only() -> None:
 
 
 @pytest.mark.parametrize(
+    ("parameters", "tears"), [({}, True), ({"torn_writes": "some"}, True), ({"torn_writes": "none"}, False)]
+)
+def test_a_power_loss_may_tear_writes_unless_its_schedule_forbids_that(parameters, tears):
+    asked = []
+
+    class Port(FakePort):
+        async def power_loss(self, node, *, may_tear=True):
+            asked.append(may_tear)
+            await super().power_loss(node)
+
+    fault = Fault(
+        start_ms=0, stop_ms=300, family="power-loss", shape="all", target="all", parameters=parameters
+    )
+    run(play(fault, Port()))
+    assert asked == [tears] * 5
+
+
+@pytest.mark.parametrize(
     ("members", "struck", "spared"), [(("n2",), [], ["n2"]), (("n1", "n2", "n3"), ["n2"], None)]
 )
 def test_a_cluster_that_has_shrunk_keeps_its_last_good_disk(
