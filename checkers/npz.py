@@ -21,7 +21,6 @@ from checkers.columns import BOOL, LEN, LIST, MAP, OTHER, PLAIN_COLUMNS, STR, Co
 from checkers.history import MalformedHistoryError
 
 FORMAT = 1
-ENDING = ".npz"
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 """the earliest time that a zip member can have; a constant, so that equal histories give equal files"""

@@ -47,8 +47,6 @@ class Ending(Enum):
     """anything else, such as a lost connection"""
 
 
-SERVED = (Ending.OK, Ending.DECLINED, Ending.CONFLICT)
-"""the endings that show liveness. Throughput leaves out ``CONFLICT``, and recovery times count only ``OK``."""
 TIMEOUTS = (Ending.TIMED_OUT, Ending.PASSED_ON, Ending.REJECTED_LATE)
 RESPONSES = (Ending.REJECTED, Ending.PASSED_ON, Ending.REJECTED_LATE)
 """the failures in which the node that was asked first or last responded"""

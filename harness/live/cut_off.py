@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -40,11 +39,3 @@ async def watch() -> None:
     while True:
         check()
         await asyncio.sleep(POLL_S)
-
-
-def sleep(seconds: float) -> None:
-    """Wait before a run. Raises CutOffError."""
-    until = time.monotonic() + seconds
-    while (left_s := until - time.monotonic()) > 0:
-        check()
-        time.sleep(min(POLL_S, left_s))

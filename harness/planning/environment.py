@@ -123,11 +123,6 @@ def environment_of(subject: Subject) -> Environment:
     return _environment(own if subject.adapter is None else foreign)
 
 
-def one_clock(spec: RunSpec) -> bool:
-    """Return whether all nodes' trace timestamps in this run come from the same clock."""
-    return _environment(ENVIRONMENTS[spec.env][0]).one_clock(spec)
-
-
 def _environment(module: str) -> Environment:
     found: Environment = import_module(module).ENVIRONMENT
     return found

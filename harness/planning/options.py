@@ -21,7 +21,6 @@ from workloads.port import Workload
 
 MAPPINGS = tuple(name for name, option in OPTIONS.items() if option.kind is MAPPING)
 """the options that hold further settings"""
-SCALARS = tuple(name for name in OPTIONS if name not in MAPPINGS)
 CLIENTS_MAX = 10_000
 """client threads in one run; a larger number is a typing error"""
 

@@ -15,8 +15,6 @@ lazy from markupsafe import Markup
 from harness.diagnosis.prose import code_spans
 from harness.storage.store import when, write_atomic
 
-BYTES_MAX = 5_000_000
-
 
 @cache
 def _text(name: str) -> str:

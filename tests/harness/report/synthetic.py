@@ -21,6 +21,8 @@ from harness.planning.spec import MS, SECOND, RunSpec
 NODES = ("n0", "n1", "n2", "n3", "n4")
 HOSTILE = "</script><script>document.title='owned'</script><img src=x onerror=\"document.title='owned'\">"
 KINDS = ("valid", "linearizability", "invariant", "cycle", "unknown", "hostile")
+PAGE_BYTES_MAX = 5_000_000
+"""the size that the report of even a very long run must stay below"""
 
 
 class Made(msgspec.Struct):

@@ -14,7 +14,6 @@ from checkers.history import Op
 from checkers.result import Anomaly
 from harness.campaigns.output.html_report import campaign_report
 from harness.report import history_report, run_report
-from harness.report.assets import BYTES_MAX
 from tests.harness.campaigns.stored import write_state
 from tests.harness.diagnosis import runs
 from tests.harness.report import synthetic
@@ -265,7 +264,7 @@ def test_a_shrunk_run_opens_on_its_minimized_version_and_hostile_values_stay_tex
 def test_any_range_shows_exactly_its_operations(page, tmp_path, operations):
     run = synthetic.make(tmp_path, "valid", operations)
     path = run_report(tmp_path)
-    assert path.stat().st_size < BYTES_MAX
+    assert path.stat().st_size < synthetic.PAGE_BYTES_MAX
     page.open(path)
     end = page.eval("splitbrain.stretch()")[1]
     assert f"{operations:,} operations" in details(page)
@@ -290,7 +289,7 @@ def test_10_000_anomalies_make_no_large_page(page, tmp_path):
     judged = check(found, checker="linearizability", model="register")
     assert (asked, len(judged.anomalies)) == (100_000, 10_000)
     path = history_report(tmp_path / "page.html", found, [judged], name="h", command="check h")
-    assert path.stat().st_size < BYTES_MAX
+    assert path.stat().st_size < synthetic.PAGE_BYTES_MAX
     page.open(path)
     assert page.eval("document.querySelectorAll('*').length") < 20_000
     told = page.eval("document.querySelector('.alike summary').textContent")

@@ -21,7 +21,6 @@ from harness.diagnosis.operations import Operations
 from harness.errors import UsageError
 from harness.report import compact_history as columns
 from harness.report import node_entries, run_report
-from harness.report.assets import BYTES_MAX
 from harness.report.history import timeline_rows
 from harness.storage import run_reader
 from harness.storage.run_ids import run_id
@@ -304,7 +303,7 @@ def test_the_same_folder_gives_the_same_bytes(tmp_path):
 @pytest.mark.parametrize("kind", ["linearizability", pytest.param("cycle", marks=pytest.mark.nightly)])
 def test_a_large_run_stays_small_enough(tmp_path, kind):
     synthetic.make(tmp_path, kind, 8000)
-    assert run_report(tmp_path).stat().st_size < BYTES_MAX
+    assert run_report(tmp_path).stat().st_size < synthetic.PAGE_BYTES_MAX
 
 
 def test_a_cut_off_history_is_shown_up_to_the_cut(tmp_path):

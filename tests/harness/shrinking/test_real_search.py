@@ -215,8 +215,9 @@ def test_a_run_without_a_result_is_no_rerun(monkeypatch: pytest.MonkeyPatch, tmp
 @pytest.mark.nightly
 def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def cause(spec: RunSpec) -> Fault | None:
-        if len(system.runs) > 1 and len(spec.faults) > 1:
-            cut_off.sleep(3_600)
+        while len(system.runs) > 1 and len(spec.faults) > 1:  # until it is cut off
+            cut_off.check()
+            time.sleep(0.01)
         while len(system.runs) in (2, 3):  # they wait for each other
             time.sleep(0.01)
         return at("sync 2")(spec)
