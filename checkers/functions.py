@@ -99,9 +99,9 @@ def in_words_of(history: History, known: Collection[str]) -> History:
     return result
 
 
-def proposal(unknown: Iterable[str], known: Collection[str], given: Mapping[str, Any] | None = None) -> str:
+def proposal(unknown: Iterable[str], known: Collection[str]) -> str:
     """Return the option that renames the ``unknown`` functions to ``known`` ones, or to NAME without a guess."""
-    return flags({NAMES: given or {}}, {NAMES: {f: meant(f, known) or "NAME" for f in unknown}})
+    return flags({}, {NAMES: {f: meant(f, known) or "NAME" for f in unknown}})
 
 
 def fitted(

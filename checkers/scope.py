@@ -110,16 +110,16 @@ def _flag_of_check(name: str, value: str) -> str:
     )
 
 
-def tolerated_line(tolerated: Tolerated, remedy: str, where: str = "") -> str:
-    """Describe what a checker tolerated in one line.
-
-    ``remedy`` is a declaration or a setting. ``where`` follows the count, as in ``" in 3 runs"``.
-    """
-    return "; ".join(filter(None, (f"tolerated: {tolerated.what}{extent(tolerated, where)}", advice(remedy))))
+def tolerated_line(tolerated: Tolerated, remedy: str) -> str:
+    """Describe what a checker tolerated in one line. ``remedy`` is a declaration or a setting."""
+    return "; ".join(filter(None, (f"tolerated: {tolerated.what}{extent(tolerated)}", advice(remedy))))
 
 
 def extent(tolerated: Tolerated, where: str = "") -> str:
-    """Return what follows the description of a tolerated thing: how often it occurred, and an example."""
+    """Return what follows the description of a tolerated thing: how often it occurred, and an example.
+
+    ``where`` follows the count, as in ``" in 3 runs"``.
+    """
     times = "once" if tolerated.count == 1 else f"{tolerated.count:,} times"
     example = f"; {tolerated.example}" if tolerated.example else ""
     return f" ({times}{where}){example}"

@@ -66,10 +66,10 @@ def is_verbose() -> bool:
     return _verbosity[-1]
 
 
-def detail(text: str, style: str | None = None) -> None:
+def detail(text: str) -> None:
     """Print a line only under ``--verbose``."""
     if is_verbose():
-        say(text, style)
+        say(text)
 
 
 def say_error(line: str) -> None:

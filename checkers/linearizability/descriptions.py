@@ -62,9 +62,9 @@ class Operation(msgspec.Struct):
         return self.completion
 
 
-def decode_operation(objects: Objects, number: int, *, until: int = CRASHED - 1) -> Operation:
-    """Decode the operation with index ``number``. It counts as pending if it completed after position ``until``."""
-    return decode_operations(objects, [number], until=until)[0]
+def decode_operation(objects: Objects, number: int) -> Operation:
+    """Decode the operation with index ``number``."""
+    return decode_operations(objects, [number])[0]
 
 
 def decode_operations(

@@ -24,12 +24,10 @@ ETCD_REPORT_GLOB = "client-*/*.json"
 """a folder with such files is a report of etcd's tests"""
 
 
-def load(
-    history: Path, form: str = formats.AUTO, meant: formats.Meant = formats.OURS
-) -> tuple[Path, History]:
+def load(history: Path, form: str = formats.AUTO) -> tuple[Path, History]:
     """Return (path, history) from a file, run folder or standard input (``-``). Raises UsageError if unreadable."""
     with opened(history, form) as (path, read):
-        return path, read(meant)
+        return path, read(formats.OURS)
 
 
 @contextmanager

@@ -11,12 +11,11 @@ import math
 import shutil
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -72,14 +71,10 @@ def _executed(spec: RunSpec) -> Iterator[tuple[running.Outcome, Path]]:
         yield running.execute(spec, Path(scratch), report=False), Path(scratch)
 
 
-def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
-    """Execute ``run`` ``repeats`` times in temporary folders. Return the anomalies, as ``checker:type``."""
-    spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
-    found: list[str] = []
-    for _ in range(repeats):
-        with _failures(spec, needs_files=False) as (failures, _):
-            found += [sign for failure in failures for sign in failure.signs]
-    return found
+def shown(spec: RunSpec) -> list[str]:
+    """Execute a run in a temporary folder. Return the anomalies, as ``checker:type``."""
+    with _failures(spec, needs_files=False) as (failures, _):
+        return [sign for failure in failures for sign in failure.signs]
 
 
 @contextmanager
@@ -209,7 +204,6 @@ def shrink(
     on_progress: Callable[[RunSpec, int], None],
     *,
     tries: int = TRIES,
-    ends: Callable[[], bool] = never,
     report: bool = True,
     until: float = math.inf,
     clusters: int | Admission | None = 1,
@@ -217,8 +211,8 @@ def shrink(
 ) -> tuple[Path | None, Shrunk]:
     """Return a smaller failing run's folder (or None) and statistics. Raises UsageError if the run did not fail.
 
-    ``jobs`` simulated runs execute at once, and ``clusters`` real ones. No run begins once ``ends()`` is true, and
-    those on real clusters are over by the monotonic time ``until``. ``failure`` defaults to the run's worst.
+    ``jobs`` simulated runs execute at once, and ``clusters`` real ones. No run begins after the monotonic time
+    ``until``, and those on real clusters are over by then. ``failure`` defaults to the run's worst.
     """
     spec, _ = load_spec(folder)
     failure = failure or next(iter(recorded_failures(folder)), None)
@@ -226,16 +220,14 @@ def shrink(
         raise UsageError(f"{folder}: this run has no violation, so there is nothing to shrink")
     sign, smallest = failure.sign, shrunk_directory(folder, failure)
     with Executor(jobs) as executor:
-        search = Search(
-            failure, executor, on_progress, tries=tries, ends=lambda: ends() or time.monotonic() > until
-        )
+        search = Search(failure, executor, on_progress, tries=tries, ends=lambda: time.monotonic() > until)
         found = spec if spec.simulated else search(_simulated(spec, folder))
         best = None if found is None else _smallest(found, sign, search)
         outcome = Shrunk(sign=sign, tried=search.tried, complete=not search.over)
     if best is None:
         with run_scratch() as kept, Executor(jobs, clusters) as executor:
             real = RealSearch(as_played(spec, folder), folder, failure, Path(kept), until)
-            real.run(fails, executor, on_progress, lambda: ends() or real.tried >= tries)
+            real.run(fails, executor, on_progress, lambda: real.tried >= tries)
             if real.best.folder != folder:
                 best = real.best.spec
                 shutil.rmtree(smallest, ignore_errors=True)

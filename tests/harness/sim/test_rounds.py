@@ -4,6 +4,7 @@ from runpy import run_path
 from types import SimpleNamespace
 
 import pytest
+from msgspec import convert
 from msgspec.structs import replace
 
 from checkers.faults import faults
@@ -237,7 +238,7 @@ def test_a_failure_shrinks_to_steps_that_are_all_needed(tmp_path):
     steps = rounds_of(small).steps
     for position in range(len(steps)):
         assert outcome.sign not in shown(with_rounds(small, steps=steps[:position] + steps[position + 1 :]))
-    assert outcome.sign in shown(run_path(str(directory / "test_shrunk.py"))["RUN"])
+    assert outcome.sign in shown(convert(run_path(str(directory / "test_shrunk.py"))["RUN"], RunSpec))
     for file in ("test_shrunk.py", "report.html"):
         assert str(steps[-1]) in (directory / file).read_text()
 
