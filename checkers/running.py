@@ -103,10 +103,3 @@ class Running(Paired):
     def result(self) -> Result:
         """Check the ops so far, without changing any state."""
         raise NotImplementedError
-
-    def flag(self, option: str, default: bool) -> bool:
-        """Return an option that is true or false. Raises ValueError for any other value."""
-        value = self.options.get(option, default)
-        if not isinstance(value, bool):
-            raise ValueError(f"{self.name}: option `{option}` is {value!r}, expected true or false")  # noqa: TRY004
-        return value

@@ -37,10 +37,6 @@ class Tracer:
         if path is not None:
             self._fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
 
-    @property
-    def kept(self) -> bool:
-        return self._fd >= 0
-
     def note(self, effect: Trace) -> None:
         if self._fd < 0:
             return

@@ -145,11 +145,6 @@ class Incident(msgspec.Struct):
         ]
 
     @property
-    def marks(self) -> list[tuple[int, str]]:
-        """Return the time and the node of each trace event that proves the anomaly."""
-        return [(event.time, event.node) for event in self.events]
-
-    @property
     def quote(self) -> str:
         """Return the checker's own words as a sentence, or "" if it gave none."""
         text = self.without_asked_nodes(prose.quote(self.anomaly))

@@ -46,8 +46,6 @@ class Excerpts(msgspec.Struct):
     leading: list[Row]
     around: list[Row]
     is_timed: bool
-    is_cut: bool
-    """whether the logs were too long to be read whole"""
     telling: Row | None
     """a line that all of several runs with this failure have and no passing run; or else an error that is new"""
 
@@ -130,8 +128,7 @@ def excerpts(folder: Path, found: Findings, lines: Sequence[LogLine], redactor: 
     ]
     if is_timed and around:
         around = sorted([*_events(found), *around], key=lambda one: one.time or 0)
-    is_cut = not logs.is_read_whole(folder)
-    return Excerpts(leading, around, is_timed, is_cut, telling) if leading or around or telling else None
+    return Excerpts(leading, around, is_timed, telling) if leading or around or telling else None
 
 
 def first_of_each(lines: Iterable[LogLine]) -> list[LogLine]:
