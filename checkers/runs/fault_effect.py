@@ -75,7 +75,7 @@ def outcomes(found: Sequence[Fault]) -> list[str]:
     """Classify each fault by whether it had an effect. A fault that was masked by other faults is ``hidden``."""
     each = [outcome(fault) for fault in found]
     effective = Spans(
-        (fault.start.time, fault.stop.time if fault.stop else sys.maxsize, fault)
+        (fault.since, fault.stop.time if fault.stop else sys.maxsize, fault)
         for fault in found
         if fault.start is not None and fault.acted
     )
@@ -96,7 +96,7 @@ def hidden(fault: Fault, others: Spans[Fault]) -> bool:
         if other is fault or other.start is None or needs.isdisjoint(other.takes):
             continue
         ended = other.stop.time if other.stop is not None else verified.time
-        if other.start.time < verified.time and ended > fault.start.time:
+        if other.since < verified.time and ended > fault.start.time:
             hit.update(other.targets)
     return hit.issuperset(fault.targets)
 

@@ -146,10 +146,12 @@ def _observed(evidence: dict[str, Any]) -> str:
     parts = []
     for name, node in of_nodes(evidence):
         version = f"the {node.get('version_after')} version"
-        if not _changed(node):
+        if _changed(node):
+            parts.append(f"{name} {'started' if node.get('up_after') else 'failed to stay up'} on {version}")
+        elif node.get("up_after"):
             parts.append(f"{name} stayed on {version}")
         else:
-            parts.append(f"{name} {'started' if node.get('up_after') else 'failed to stay up'} on {version}")
+            parts.append(f"{name} stayed down until after this fault")
     return "; ".join(parts)
 
 
@@ -174,7 +176,8 @@ FAMILY = Family(
     evidence="a node started on the other version",
     details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed "
     "(a third-party one is stopped gracefully), "
-    "and starts on the other version when the fault ends. It keeps that version until the next `upgrade` fault. In a "
+    "and starts on the other version when the fault ends. If another fault keeps it down, it does so at its next "
+    "start, which does not count as an effect. It keeps that version until the next `upgrade` fault. In a "
     "schedule, `rollback` moves its targets to the old version, and every other variant to the new one. In a "
     "[Compose stack](upgrades.md#compose-stacks), the services that differ get new containers.",
 )

@@ -143,6 +143,18 @@ def test_why_nothing_bit_is_told_in_the_words_of_its_family() -> None:
     assert result.anomalies[0].explanation.endswith("(evidence: repeated: 0)")
 
 
+@pytest.mark.parametrize(("is_slow", "hidden"), [(True, 1), (False, 0)])
+def test_a_fault_hides_others_from_the_beginning_of_its_injection(is_slow: bool, hidden: int) -> None:
+    h = History()
+    start = {"phase": "start", "targets": ["n1"], "detail": {}, "takes": ["life"], "needs": ["life"]}
+    stop = {"phase": "stop", "targets": ["n1"]}
+    h.nemesis("upgrade", {"fault": 0, **start})
+    h.nemesis("upgrade", {"fault": 0, **stop, "evidence": {"bit": False}})
+    h.nemesis("kill", {"fault": 1, **start, **({"since": 0} if is_slow else {})})
+    h.nemesis("kill", {"fault": 1, **stop, "evidence": {"bit": True}})
+    assert h.judge(FaultEffect()).coverage["families"]["upgrade"]["hidden"] == hidden
+
+
 @pytest.mark.parametrize(("needs", "hidden"), [(["ears", "life"], 1), (["ears"], 0), ([], 0)])
 def test_a_fault_is_hidden_by_what_takes_from_its_targets_what_it_needs(
     needs: list[str], hidden: int

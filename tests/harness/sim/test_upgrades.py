@@ -116,6 +116,18 @@ def test_incompatible_changes_name_the_type_the_field_and_the_direction(tmp_path
     assert results["bite"].verdict == "valid"
 
 
+def test_a_node_that_another_fault_keeps_down_changes_its_version_at_its_next_start(tmp_path):
+    there, back, _ = THERE_AND_BACK
+    kill = Fault(
+        start_ms=there.start_ms - 10, stop_ms=there.stop_ms + 10, family="kill", shape="all", target="all"
+    )
+    recording, _ = executed(pings(tmp_path, faults=[kill, there, back]))
+    _, hidden, rollback = faults(recording.history)
+    assert not hidden.evidence["bit"]
+    assert mentions(upgrade.FAMILY.words.observed(hidden.evidence), "stayed down")
+    assert rollback.evidence["nodes"]["n0"]["version_before"] == "new"
+
+
 def test_a_node_keeps_its_version_and_the_record_names_both(tmp_path):
     kill = Fault(start_ms=200, stop_ms=220, family="kill", shape="all", target="all")
     spec = pings(tmp_path, faults=[THERE_AND_BACK[0], kill, THERE_AND_BACK[1]])
