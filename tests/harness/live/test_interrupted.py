@@ -48,7 +48,9 @@ def test_after_sigkill_the_history_is_judged_and_the_nodes_traces_are_there(
     told = history.read_bytes()
     whole = [json.loads(line) for line in told.splitlines() if line.endswith(b"}")]
     assert sum(op["type"] == "ok" for op in whole) >= 50
-    checked = call("check", str(history), "--json")
+    unfinished = call("check", str(history), "--json")
+    assert (unfinished.code, json.loads(unfinished.out)["valid"]) == (2, "unknown")
+    checked = call("check", str(history), "--checker", "linearizability", "--json")
     assert checked.code == 0, checked
     verdict = json.loads(checked.out)
     assert verdict["valid"] is True
