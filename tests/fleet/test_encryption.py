@@ -50,6 +50,8 @@ def nodes(tmp_path_factory):
 
         n0, n1 = start("n0", link.address, f"--client-port={client}"), start("n1", f"127.0.0.1:{second}")
         fleets = [stack.enter_context(connect(node)) for node in (n0, n1)]
+        for fleet in fleets:  # waits for the initial sync, which a test's relay would prevent
+            fleet.get("any")
         yield SimpleNamespace(n0=n0, n1=n1, link=link, front=front, connect=connect, fleets=fleets)
 
 
