@@ -163,6 +163,10 @@ kuzu-0.11.1:
   flags: [--nodes=1]
   buggy: {install: {pip: [kuzu==0.11.1]}}
   fixed: {install: {pip: [kuzu==0.11.2]}}
+  known:
+  - defect: reads see a transaction whose commit failed on a full disk, until the next start
+    fault: "disk:full*"
+    signs: ["linearizability:nonlinearizable", "set-full:lost"]
 
 seaweedfs-4.09:
   bug: The condition of an S3 write is checked before the write and without a lock, so conflicting conditional writes all succeed
@@ -172,6 +176,10 @@ seaweedfs-4.09:
   flags: [--nodes=1]
   buggy: {install: {conda: [seaweedfs=4.09]}}
   fixed: {install: {conda: [seaweedfs=4.18]}}
+  known:
+  - defect: a write through S3 syncs neither its volume nor the filer's store, even with the setting `fsync`
+    fault: "*power-loss*"
+    signs: ["linearizability:nonlinearizable"]
 
 deltalake-0.22.3:
   bug: An overwrite from an outdated snapshot passes the conflict check and erases a concurrent commit
