@@ -29,6 +29,10 @@ mariadb-10.11:
   install: {drivers: [pymysql], debian: {mariadbd: mariadb-server-core, my_print_defaults: mariadb-client-core}}
   buggy: {}
   fixed: {config: {flags: --innodb-snapshot-isolation=ON}}
+  known:  # On a block device, this needs --innodb-log-file-buffering=ON. On FUSE, the log is always buffered.
+  - defect: commits that follow a failed sync of a buffered log are lost
+    fault: disk:failed-sync
+    signs: ["set-full:lost", "linearizability:nonlinearizable", "list-append:incompatible-order"]
 
 sqlite-3.51.2:
   bug: A checkpoint that races with a reset of the log loses commits
