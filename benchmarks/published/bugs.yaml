@@ -63,6 +63,10 @@ redis-7.4.0:
     fault: disk:failed-sync
     signs: ["set-full:lost"]
     errors: ["*append only file*", "*AOF*"]
+  - defect: the server does not start if a torn append has left zeros in its log
+    fault: "*power-loss*"
+    signs: []
+    errors: ["*Bad file format reading the append only file*"]
   - defect: after the clock is set back, WAITAOF waits until it has caught up
     fault: "cloc*[!t]"  # `clock` and its variants except drift: a jump forward also goes back, when it ends
     signs: []
