@@ -92,6 +92,10 @@ nats-jetstream:
   install: {newer: [[nats-server, forky, /usr/sbin/nats-server]]}
   buggy: {}
   fixed: {config: {sync_interval: always}}
+  known:
+  - defect: its own assertions declare the handling of a failed write unreachable
+    fault: "disk*"
+    signs: ["antithesis:*-encountered-*-error-failed"]
 
 redis-sentinel:
   bug: An isolated master acknowledges writes that a failover discards

@@ -114,7 +114,7 @@ def _anomaly(one: _Assertion, node: str) -> Anomaly:
     }
     lead = f"an assertion failed in {node}"
     if one.assert_type == "reachability":
-        lead = f"{node} reached code that is declared unreachable"
+        lead = f"code that is declared unreachable ran in {node}"
     return failed(one.message, lead, Failure(_brief(one.message), _brief(where), values=values), node=node)
 
 
