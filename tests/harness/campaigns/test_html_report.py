@@ -10,10 +10,10 @@ import pytest
 from harness.campaigns.output.failure_cards import evidence
 from harness.campaigns.output.html_report import campaign_report
 from harness.errors import UsageError
-from harness.report.assets import BYTES_MAX
 from harness.storage.experiments import Experiments, Replay, write_experiments
 from tests.harness.campaigns.stored import write_state
 from tests.harness.report import synthetic
+from tests.harness.report.synthetic import PAGE_BYTES_MAX
 from tests.text import mentions
 
 
@@ -160,7 +160,7 @@ def test_a_running_campaign_says_so(tmp_path):
 def test_ten_thousand_runs_still_fit(tmp_path):
     runs = [entry(seed=n, why="because " * 20, verdict="valid" if n else "unknown") for n in range(10_000)]
     page = write(tmp_path, runs)
-    assert (tmp_path / "report.html").stat().st_size < BYTES_MAX
+    assert (tmp_path / "report.html").stat().st_size < PAGE_BYTES_MAX
     assert mentions(page, "7,000 more", "campaign.json")
     assert page.count('<tr data-state="surprise"') == 1
 
