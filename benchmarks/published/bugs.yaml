@@ -32,7 +32,7 @@ mariadb-10.11:
   known:  # On a block device, this needs --innodb-log-file-buffering=ON. On FUSE, the log is always buffered.
   - defect: commits that follow a failed sync of a buffered log are lost
     fault: disk:failed-sync
-    signs: ["set-full:lost", "linearizability:nonlinearizable", "list-append:incompatible-order"]
+    signs: ["set-full:lost"]
 
 sqlite-3.51.2:
   bug: A checkpoint that races with a reset of the log loses commits
@@ -178,7 +178,7 @@ kuzu-0.11.1:
   known:
   - defect: reads see a transaction whose commit failed on a full disk, until the next start
     fault: "disk:full*"
-    signs: ["linearizability:nonlinearizable", "set-full:lost"]
+    signs: ["linearizability:nonlinearizable"]
 
 seaweedfs-4.09:
   bug: The condition of an S3 write is checked before the write and without a lock, so conflicting conditional writes all succeed
