@@ -114,8 +114,8 @@ def test_linux_does_not_remove_the_containers_of_a_harness_without_proc(monkeypa
     with monkeypatch.context() as windows:
         windows.setattr(leftovers, "start_time", lambda _: "")
         owner = leftovers.owner()
-    assert not leftovers.gone(owner, None)
-    assert leftovers.gone(f"{os.getpid()}:0", None)
+    assert not leftovers.gone(owner, None, leftovers.namespace())
+    assert leftovers.gone(f"{os.getpid()}:0", None, leftovers.namespace())
 
 
 def test_commands_in_a_container_work_over_a_pipe_that_cannot_be_polled():

@@ -14,7 +14,7 @@ from harness.cli import main as command_line
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.live.containers.base import BASE
-from harness.live.containers.engine import LABEL, sweep
+from harness.live.containers.engine import LABEL, labels, sweep
 from harness.live.containers.image import DOCKERFILE
 from harness.live.leftovers import owner
 from harness.planning.spec import RunSpec
@@ -93,9 +93,9 @@ LARGE_VALUES = 40
 def test_what_a_dead_harness_left_is_swept_and_what_a_living_one_has_is_not(engine: Any) -> None:
     from harness.live.reaper import start_time  # noqa: PLC0415
 
-    left = engine.containers.create(BASE, ["true"], labels={LABEL: "1:1"})
-    kept = engine.containers.create(BASE, ["true"], labels={LABEL: f"1:{start_time(1)}"})
-    network = engine.networks.create("splitbrain-left", labels={LABEL: "1:1"})
+    left = engine.containers.create(BASE, ["true"], labels=labels() | {LABEL: "1:1"})
+    kept = engine.containers.create(BASE, ["true"], labels=labels() | {LABEL: f"1:{start_time(1)}"})
+    network = engine.networks.create("splitbrain-left", labels=labels() | {LABEL: "1:1"})
     try:
         swept = sweep(engine)
         assert swept.containers >= 1

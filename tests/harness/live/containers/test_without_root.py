@@ -58,9 +58,8 @@ def test_a_sweep_returns_taken_files_of_this_user_only(
     for name in ("geteuid", "getuid", "getgid"):
         monkeypatch.setattr(os, name, lambda: USER)
     monkeypatch.setattr(engine, "sweep_files", int)
-    pod = Mock(
-        labels={engine.LABEL: "1:1", engine.RUN: str(tmp_path), engine.LENT: ""}, attrs={"Image": "pod"}
-    )
+    labels = engine.labels() | {engine.LABEL: "1:1", engine.RUN: str(tmp_path), engine.LENT: ""}
+    pod = Mock(labels=labels, attrs={"Image": "pod"})
     docker = Mock(info=dict, networks=Mock(list=lambda **_: []), volumes=Mock(list=lambda **_: []))
     docker.containers.list.return_value = [pod]
     engine.sweep(docker)

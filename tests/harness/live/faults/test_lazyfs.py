@@ -19,13 +19,15 @@ from harness.errors import UsageError
 from harness.live.errors import StartError
 from harness.live.faults import lazyfs
 from harness.live.faults.lazyfs import Lossy, mounts, settle, sweep
-from harness.live.leftovers import SCRATCH, sweep_files
+from harness.live.leftovers import SCRATCH, owner_name, sweep_files
 from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from tests.harness.live.third_party.runs import bit, result, run
 from tests.text import mentions
 
 DEADLINE_S = 60
+EXITED = "0-" + owner_name().partition("-")[2]
+"""the name of an owner in this PID namespace that is not running"""
 
 
 @pytest.fixture
@@ -207,7 +209,8 @@ def test_sweep_reports_a_mount_that_it_cannot_remove(folder, tmp_path, monkeypat
         (tmp_path / "fusermount3").chmod(0o755)
     monkeypatch.setattr("harness.live.containers.engine.is_there", lambda: False)
     # The mount looks stale to this process only, so sweeps in parallel tests leave it alone.
-    monkeypatch.setattr(lazyfs, "mounts", lambda: [(folder, "splitbrain-0-1")] if mounted(folder) else [])
+    stale = [(folder, f"splitbrain-{EXITED}")]
+    monkeypatch.setattr(lazyfs, "mounts", lambda: stale if mounted(folder) else [])
     with start_harness(folder) as harness:
         harness.stdout.readline()
         with monkeypatch.context() as patch:
@@ -228,7 +231,7 @@ def test_sweep_reports_a_mount_that_it_cannot_remove(folder, tmp_path, monkeypat
 
 @pytest.mark.needs("fuse")
 def test_one_sweep_removes_a_temporary_directory_with_a_stale_mount(tmp_path, monkeypatch, capsys):
-    scratch = tmp_path / f"{SCRATCH}0-1-run"
+    scratch = tmp_path / f"{SCRATCH}{EXITED}-run"
     folder = scratch / "n0" / "data"
     folder.mkdir(parents=True)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
