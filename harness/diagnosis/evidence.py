@@ -299,6 +299,8 @@ def _of_assertion(case: Case, worst: Incident) -> Proof:
     failure = prose.cut(prose.for_summary(prose.quote(worst.anomaly)), 200) or worst.type
     if worst.facts.since_ns is not None:  # the checker's words are about its deadline
         failure = "from this time on, the check failed"
+    elif worst.facts.seen_ns is None and not worst.operations:  # an SDK writes no time
+        failure = f"at some time before the run ended, {failure}"
     events.append(_as_checked(case, worst, worst.seen, failure))
     details = worst.facts.assertion or ""
     if worst.facts.undated and len(events) == 1:

@@ -53,6 +53,12 @@ def test_verdicts(tmp_path, files, verdict, held):
     assert result.why.isprintable()
 
 
+def test_only_a_reachability_assertion_speaks_of_unreachable_code(tmp_path):
+    reached = line("reachability", "a", must_hit=False, condition=False)
+    (result,) = checked(tmp_path, reached + line("always", "b", condition=False))
+    assert ["unreachable" in anomaly.explanation for anomaly in result.anomalies] == [True, False]
+
+
 def test_other_output_gives_no_result(tmp_path):
     assert checked(tmp_path, '{"antithesis_sdk": {}}\n{"my_event": 1}\n') == []
 
@@ -141,4 +147,5 @@ def test_functions_and_assertions_in_a_container(tmp_path, tmp_path_factory):
             tmp_path / "web.py", eventually=[is_contained], store=tmp_path / "store", **fields
         )
     assert found.signs == ["antithesis:m-failed"]
+    assert "at some time" in found.diagnosis
     assert {result.verdict for result in found.results if result.checker != "antithesis"} == {"valid"}
