@@ -74,7 +74,6 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/executing/jobs.py",
         "harness/executing/job_stream.py",
         "harness/executing/executor.py",
-        "harness/executing/time_and_memory_limits.py",
         "harness/campaigns/calibration/recovery_time.py",
         "harness/running/recording/resource_use.py",
         "harness/campaigns/failures/shrink_failures.py",

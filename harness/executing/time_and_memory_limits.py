@@ -1,12 +1,12 @@
 """Aborts a simulated run that takes too much wall-clock time or memory, so that it cannot stall a campaign.
 
+The time in which the process waits for a CPU does not count, so other programs do not make a correct run unknown.
 Resource use depends on the machine, so a run that exceeds a limit is unknown, unless its history already shows harm.
 Message storms and nodes that hang are stopped much earlier, by harness/sim/storm_limit.py and harness/sim/hangs.py.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -15,6 +15,7 @@ import psutil
 from harness.alarms import looking
 from harness.errors import EarlyEndError
 from harness.executing.planned_run import Limits
+from harness.running.recording.resource_use import unstarved_time_s
 
 CHECKING = Limits(real_s=60, memory_mb=1024)
 """Checking the history of an aborted run may take this much more, or the run's own limits again if they are lower."""
@@ -27,11 +28,11 @@ class SpentError(EarlyEndError):
 @contextmanager
 def within(limits: Limits) -> Iterator[None]:
     """Raise SpentError inside the block when a limit is exceeded, and again after ``CHECKING``. Main thread only."""
-    end, most_mb = time.monotonic() + limits.real_s, resident_mb() + limits.memory_mb
+    end, most_mb = unstarved_time_s() + limits.real_s, resident_mb() + limits.memory_mb
 
     def look(_frame: object) -> None:
         nonlocal end, most_mb
-        now, used_mb = time.monotonic(), resident_mb()
+        now, used_mb = unstarved_time_s(), resident_mb()
         if now >= end:
             limit = f"time limit of {limits.real_s} s"
         elif used_mb > most_mb:

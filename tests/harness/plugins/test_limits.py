@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import signal
 import time
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from harness.campaigns.output.display import CampaignProgress
 from harness.campaigns.runner import CampaignRunner
 from harness.executing.planned_run import Limits
 from harness.executing.time_and_memory_limits import SpentError, within
+from harness.running.recording import resource_use
 from harness.storage.store import Store
 from nodes.raft.system import SYSTEM as RAFT
 from nodes.systems import SYSTEMS
@@ -93,6 +95,15 @@ def test_an_outer_timer_fires_once_during_a_limited_run(outer_alarm, monkeypatch
         while not outer_alarm:
             time.sleep(0.01)
     assert (outer_alarm, signal.getitimer(signal.ITIMER_REAL)) == ([True], (0, 0))
+
+
+@pytest.mark.parametrize("is_waiting", [True, False])
+def test_waiting_for_a_cpu_does_not_use_up_the_time_limit(monkeypatch, is_waiting):
+    monkeypatch.setattr("harness.alarms.LOOK_S", 0.01)
+    monkeypatch.setattr(resource_use, "_scheduled_s", lambda _: (0.0, time.monotonic() * is_waiting))
+    outcome = nullcontext() if is_waiting else pytest.raises(SpentError, match="time limit")
+    with outcome, within(Limits(real_s=1)):
+        time.sleep(1.5 if is_waiting else 60)
 
 
 def test_limits_hold_without_a_timer_signal(monkeypatch):
