@@ -48,7 +48,8 @@ PROGRAMS = {
         programs.copy_beanstalkd,
         "make CFLAGS='-g -O2'",
         "beanstalkd",
-        [f"--system={ROOT / 'examples/beanstalkd.py'}", "--nodes=1"],
+        # A log of this size needs no compaction, during which a kill can lose a job (docs/bugs-found.md).
+        [f"--system={ROOT / 'examples/beanstalkd.py'}", "--nodes=1", "--option=config={flags: -s33554432}"],
     ),
 }
 
