@@ -147,5 +147,5 @@ def test_functions_and_assertions_in_a_container(tmp_path, tmp_path_factory):
             tmp_path / "web.py", eventually=[is_contained], store=tmp_path / "store", **fields
         )
     assert found.signs == ["antithesis:m-failed"]
-    assert "at some time" in found.diagnosis
+    assert "At some time" in found.diagnosis
     assert {result.verdict for result in found.results if result.checker != "antithesis"} == {"valid"}
