@@ -1,6 +1,6 @@
 """Aborts a simulated run that takes too much wall-clock time or memory, so that it cannot stall a campaign.
 
-The time in which the process waits for a CPU does not count, so other programs do not make a correct run unknown.
+Where the kernel reports it, as Linux does, the time in which the process waits for a CPU does not count.
 Resource use depends on the machine, so a run that exceeds a limit is unknown, unless its history already shows harm.
 Message storms and nodes that hang are stopped much earlier, by harness/sim/storm_limit.py and harness/sim/hangs.py.
 """

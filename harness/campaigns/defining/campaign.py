@@ -113,7 +113,8 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """The pass criteria."""
     limits: Limits = Limits()
     """A simulated run is stopped if it exceeds ``real_s`` seconds (default: 1800) or ``memory_mb`` (default: 4096).
-    It is then invalid if its history so far shows harm, and otherwise unknown.
+    It is then invalid if its history so far shows harm, and otherwise unknown. On Linux, time spent waiting for a CPU
+    does not count.
     """
     clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] | None = None
     """How many runs on real clusters execute at once; by default, as many as fit."""
